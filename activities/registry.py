@@ -25,9 +25,9 @@ import activities.kinds.rabbitmqvhost.removal
 import activities.kinds.rabbitmqvhost.steps
 import activities.step.removal
 from activities import kinds
-from activities.step.functions import Functions
+from activities.step.functions import StepFunctions
 
-FUNCTIONS = Functions(
+FUNCTIONS = StepFunctions(
     activities.step.removal,
     activities.delivery.stores,
     activities.keystone.removal,

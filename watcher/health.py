@@ -14,8 +14,8 @@ from aiohttp import web
 from watcher.engine import Engine
 from watcher.leader import Leader
 from watcher.metrics import GaugeValues
-from worker.runtime import serving
-from worker.runtime.serving import Metrics
+from worker.runtime import health_server
+from worker.runtime.health_server import Metrics
 
 FRESH_SECONDS = 90.0
 QUEUE_SECONDS = 60.0
@@ -74,4 +74,4 @@ async def serve(bind: tuple[str | None, int], health: Health, metrics: Metrics) 
         }
         return web.json_response(body, status=503 if why else 200)
 
-    return await serving.serve(bind, readyz, metrics)
+    return await health_server.serve(bind, readyz, metrics)

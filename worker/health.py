@@ -20,8 +20,8 @@ from temporalio.api.workflowservice.v1 import DescribeTaskQueueRequest
 from temporalio.service import RPCError
 from temporalio.worker import Worker
 
-from worker.runtime import serving
-from worker.runtime.serving import Metrics
+from worker.runtime import health_server
+from worker.runtime.health_server import Metrics
 
 RECENT = timedelta(seconds=130)
 """How old the last poll may be. A poll lasts up to a minute, and two of them may go unrecorded."""
@@ -41,7 +41,7 @@ Why = Callable[[], Awaitable[str]]
 """Why the program is not ready; empty when it is."""
 
 
-class Polling:
+class PollerCheck:
     """Asks Temporal whether it has seen this worker poll lately. The answer is cached for a few seconds."""
 
     def __init__(self, worker: Worker, identity: str) -> None:
@@ -122,4 +122,4 @@ async def serve(
         _polling.set(0 if await check() else 1)
         return await metrics()
 
-    return await serving.serve(bind, readyz, measured)
+    return await health_server.serve(bind, readyz, measured)

@@ -23,11 +23,11 @@ from temporalio.worker import Worker
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, connect_management
 from activities.clients.openbao.sessions import OpenBao
-from activities.step.options import Options
+from activities.step.options import StepOptions
 from worker import assembly, health, versions
 from worker.checks import check_cluster, wait_for_end_of_run
 from worker.runtime import temporal
-from worker.runtime.startup import CannotStart, Stopped, on_stop_signal, unless_stopped
+from worker.runtime.startup import CannotStart, StopRequested, on_stop_signal, unless_stopped
 from worker.runtime.telemetry import providers as telemetry
 from worker.settings import WorkerSettings
 from workflows.declaration.kind import Registry
@@ -50,7 +50,7 @@ async def _run(settings: WorkerSettings, registry: Registry) -> int:
     on_stop_signal(stop.set)
     try:
         await _serve(settings, registry, providers, stop)
-    except Stopped:
+    except StopRequested:
         _log.info("stop requested during startup")
     except (CannotStart, BadKubeconfig, ClusterError, temporal.TemporalUnusable) as error:
         _log.critical("%s", error)
@@ -94,7 +94,10 @@ async def serve(
     readiness: Readiness,
     stop: asyncio.Event,
 ) -> None:
-    """Connects to Temporal and serves orders until `stop` is set. Raises `Stopped` if that happens during startup."""
+    """Connects to Temporal and serves orders until `stop` is set.
+
+    Raises `StopRequested` if that happens during startup.
+    """
     identity = f"worker@{socket.gethostname()}:{os.getpid()}"
     async with AsyncExitStack() as stack:
         readiness.set_step(f"waiting for Temporal at {settings.temporal_address}")
@@ -105,7 +108,7 @@ async def serve(
         options = _options(settings)
         activities = assembly.activities_over(clusters, openbao, registry, options=options)
         worker = assembly.build(client, settings, [*registry.workflows, LockoutRun], activities)
-        polling = health.Polling(worker, identity)
+        polling = health.PollerCheck(worker, identity)
 
         async def why_not_ready() -> str:
             return await clusters.management.why_unusable() or await polling.why_not_ready()
@@ -180,9 +183,9 @@ class Readiness:
         return await self._check() if self._check else self._step
 
 
-def _options(settings: WorkerSettings) -> Options:
+def _options(settings: WorkerSettings) -> StepOptions:
     limits = {"connections": settings.vhost_connection_limit, "queues": settings.vhost_queue_limit}
-    return Options(
+    return StepOptions(
         backup=settings.backup,
         reference_namespace=settings.reference_namespace,
         openbao_url=settings.planes_openbao_url or "",

@@ -19,7 +19,7 @@ _STANDBY = frozenset({307, 308, 412, 472, 473})
 _DENIAL = re.compile(r"ValidatingAdmissionPolicy '.*' denied request|admission webhook \".*\" denied the request")
 
 
-class Failure(Exception):
+class StepError(Exception):
     """Base class of a step's errors.
 
     known  status fields that the step determined before it failed; they are still reported
@@ -28,7 +28,7 @@ class Failure(Exception):
     known: Mapping[str, Any] = MappingProxyType({})
 
 
-class ClusterError(Failure):
+class ClusterError(StepError):
     """An API server rejected a request or was unreachable.
 
     status  HTTP status, or 0 without a response
@@ -56,7 +56,7 @@ class ClusterError(Failure):
         return self.status == 404 and not isinstance(self, NotServed)
 
 
-class Outage(ClusterError):
+class ClusterOutage(ClusterError):
     """A target cluster has not responded for a while.
 
     The activity is not retried at once, because quick retries for all of the cluster's orders would load the worker.
@@ -87,7 +87,7 @@ class NamespaceGone(ClusterError):
         super().__init__(context, 404, "NotFound", f"namespace {namespace} does not exist")
 
 
-class OpenBaoError(Failure):
+class OpenBaoError(StepError):
     """OpenBao rejected a request or was unreachable. The text quotes its message, never a token.
 
     status     HTTP status, or 0 without a response
@@ -124,7 +124,7 @@ class NoConnection(OpenBaoError):
     """OpenBao does not have the database connection that a role names."""
 
 
-class UsersStay(OpenBaoError):
+class UsersNotRevoked(OpenBaoError):
     """OpenBao cannot drop a role's users because their database does not respond."""
 
 

@@ -26,23 +26,23 @@ _LIST_SECONDS = 30.0
 """The time limit for a list that covers the whole broker, which may have thousands of vhosts."""
 
 
-class NoAnswer(Exception):
+class BrokerUnreachable(Exception):
     """The broker could not be asked, so nothing is known."""
 
 
-class Unverified(NoAnswer):
+class CertificateNotVerified(BrokerUnreachable):
     """The broker's certificate was not accepted, so no password was sent."""
 
 
-class DemandsCertificate(NoAnswer):
+class ClientCertificateRequired(BrokerUnreachable):
     """The broker admits no client without a certificate. This can be recognised only with TLS 1.3."""
 
 
-class TakesNoPassword(NoAnswer):
+class PasswordLoginUnsupported(BrokerUnreachable):
     """The broker offers no mechanism for a login with a password."""
 
 
-class Refused(Exception):
+class BrokerLoginRejected(Exception):
     """The broker has refused a login, with an AMQP reply code."""
 
     def __init__(self, code: int, text: str) -> None:
@@ -51,7 +51,7 @@ class Refused(Exception):
 
 
 @dataclass(frozen=True)
-class Trust:
+class TlsVerification:
     """Says how the broker's certificate is verified.
 
     certificates  the trusted ones, as PEM
@@ -79,20 +79,20 @@ def _trusting(certificates: str) -> ssl.SSLContext:
     return context
 
 
-def _refusal_of_tls(error: BaseException) -> NoAnswer | None:
-    """Returns `Unverified` or `DemandsCertificate` if the error, or one of its causes, is such a TLS failure."""
+def _refusal_of_tls(error: BaseException) -> BrokerUnreachable | None:
+    """Returns `CertificateNotVerified` or `ClientCertificateRequired` if such a TLS failure caused the error."""
     cause: BaseException | None = error
     while cause is not None:
         if isinstance(cause, ssl.SSLCertVerificationError) and hasattr(cause, "verify_message"):
-            return Unverified(cause.verify_message.rstrip("."))
+            return CertificateNotVerified(cause.verify_message.rstrip("."))
         if isinstance(cause, ssl.SSLError) and getattr(cause, "reason", "") == "TLSV13_ALERT_CERTIFICATE_REQUIRED":
-            return DemandsCertificate("it requires a client certificate")
+            return ClientCertificateRequired("it requires a client certificate")
         cause = cause.__cause__
     return None
 
 
-async def log_in(to: Address, vhost: str, user: str, password: str, trust: Trust | None) -> None:
-    """Checks a login by opening the vhost and closing it again. Raises `Refused` or `NoAnswer`.
+async def log_in(to: Address, vhost: str, user: str, password: str, trust: TlsVerification | None) -> None:
+    """Checks a login by opening the vhost and closing it again. Raises `BrokerLoginRejected` or `BrokerUnreachable`.
 
     It uses the AMQP library of oslo.messaging, so that it behaves like the order's clients. Like them, it trusts the
     system's authorities only if `trust` has no certificates. `trust` is None without TLS.
@@ -117,16 +117,16 @@ async def log_in(to: Address, vhost: str, user: str, password: str, trust: Trust
             await asyncio.to_thread(open_and_close)
     except amqp.AMQPError as error:
         if error.reply_code in (403, 530):  # ACCESS_REFUSED, NOT_ALLOWED
-            raise Refused(error.reply_code, str(error.reply_text)) from None
+            raise BrokerLoginRejected(error.reply_code, str(error.reply_text)) from None
         if "appropriate auth mechanism" in str(error):  # the client's own error, which has no code
-            raise TakesNoPassword(str(error)) from None
-        raise NoAnswer(str(error)) from None
+            raise PasswordLoginUnsupported(str(error)) from None
+        raise BrokerUnreachable(str(error)) from None
     except (OSError, ValueError) as error:
         message = getattr(error, "strerror", "") or str(error) or type(error).__name__
-        raise _refusal_of_tls(error) or NoAnswer(message) from None
+        raise _refusal_of_tls(error) or BrokerUnreachable(message) from None
 
 
-class Management:
+class ManagementClient:
     """Reads documents from RabbitMQ's management API, in one HTTP session."""
 
     def __init__(self, session: aiohttp.ClientSession, url: str, tls: ssl.SSLContext | bool, name: str | None) -> None:
@@ -136,7 +136,10 @@ class Management:
         self._server_name = name
 
     async def get(self, *path: str, columns: str, seconds: float = SECONDS) -> Any:
-        """Returns the document at this path below /api, or None if the broker has no such object. Raises `NoAnswer`."""
+        """Returns the document at this path below /api, or None if the broker has no such object.
+
+        Raises `BrokerUnreachable`.
+        """
         url = f"{self._url}/api/{'/'.join(quote(part, safe='') for part in path)}?disable_stats=true&columns={columns}"
         try:
             async with self._session.get(
@@ -147,34 +150,39 @@ class Management:
                 timeout=aiohttp.ClientTimeout(total=seconds, sock_connect=SECONDS),
             ) as response:
                 if response.status not in (200, 404):
-                    raise NoAnswer(f"it returned HTTP {response.status}")
+                    raise BrokerUnreachable(f"it returned HTTP {response.status}")
                 document = await response.json()
         except (aiohttp.ClientError, OSError, ValueError) as error:
-            raise _refusal_of_tls(error) or NoAnswer(getattr(error, "strerror", "") or type(error).__name__) from None
+            raise _refusal_of_tls(error) or BrokerUnreachable(
+                getattr(error, "strerror", "") or type(error).__name__
+            ) from None
         if response.status == 200:
             return document
         # A proxy, or a wrong path, answers 404 too.
         if not isinstance(document, dict) or document.get("error") not in ("Object Not Found", "not_found"):
-            raise NoAnswer("it returned a 404 that is not from RabbitMQ")
+            raise BrokerUnreachable("it returned a 404 that is not from RabbitMQ")
         return None
 
     async def cluster_id(self) -> str:
-        """Returns the id that the cluster generated when it was formed, or an empty string. Raises `NoAnswer`."""
+        """Returns the id that the cluster generated when it was formed, or an empty string.
+
+        Raises `BrokerUnreachable`.
+        """
         parameter = await self.get("global-parameters", "internal_cluster_id", columns="value")
         return str(parameter.get("value", "")) if isinstance(parameter, dict) else ""
 
     async def nodes(self) -> dict[str, bool]:
-        """Returns whether each member of the cluster is running, as one node sees it. Raises `NoAnswer`."""
+        """Returns whether each member of the cluster is running, as one node sees it. Raises `BrokerUnreachable`."""
         # The broker waits for members that do not answer, so this list can be slow too.
         return {node["name"]: bool(node["running"]) for node in await self._list("nodes", "name", "running")}
 
     async def vhosts_tagged(self, tag: str) -> frozenset[str]:
-        """Returns the names of the vhosts that have this tag. Raises `NoAnswer`."""
+        """Returns the names of the vhosts that have this tag. Raises `BrokerUnreachable`."""
         vhosts = await self._list("vhosts", "name", optional=("tags",))
         return frozenset(vhost["name"] for vhost in vhosts if tag in (vhost.get("tags") or ()))
 
     async def permissions(self) -> dict[str, set[str]]:
-        """Returns the vhosts on which each user has a permission. Raises `NoAnswer`."""
+        """Returns the vhosts on which each user has a permission. Raises `BrokerUnreachable`."""
         vhosts: dict[str, set[str]] = {}
         for permission in await self._list("permissions", "user", "vhost"):
             vhosts.setdefault(permission["user"], set()).add(permission["vhost"])
@@ -184,28 +192,33 @@ class Management:
         rows = await self.get(path, columns=",".join(columns + optional), seconds=_LIST_SECONDS)
         if isinstance(rows, list) and all(isinstance(row, dict) and row.keys() >= set(columns) for row in rows):
             return rows
-        raise NoAnswer("the response is not from RabbitMQ")
+        raise BrokerUnreachable("the response is not from RabbitMQ")
 
     async def has_alarm(self) -> bool:
-        """True if a node is short of memory or disk space, so that the broker blocks publishers. Raises NoAnswer."""
+        """True if a node is short of memory or disk space, so that the broker blocks publishers.
+
+        Raises BrokerUnreachable.
+        """
         url = f"{self._url}/api/health/checks/alarms"
         try:
             async with self._session.get(
                 url, ssl=self._tls, server_hostname=self._server_name, allow_redirects=False
             ) as response:
                 if response.status not in (200, 503):
-                    raise NoAnswer(f"it returned HTTP {response.status}")
+                    raise BrokerUnreachable(f"it returned HTTP {response.status}")
                 document = await response.json()
         except (aiohttp.ClientError, OSError, ValueError) as error:
-            raise _refusal_of_tls(error) or NoAnswer(getattr(error, "strerror", "") or type(error).__name__) from None
+            raise _refusal_of_tls(error) or BrokerUnreachable(
+                getattr(error, "strerror", "") or type(error).__name__
+            ) from None
         # A proxy may answer 503 too.
         if not isinstance(document, dict) or document.get("status") not in ("ok", "failed"):
-            raise NoAnswer("the response is not from RabbitMQ")
+            raise BrokerUnreachable("the response is not from RabbitMQ")
         return bool(document["status"] == "failed")
 
 
 @asynccontextmanager
-async def management(url: str, user: str, password: str, trust: Trust) -> AsyncIterator[Management]:
+async def management(url: str, user: str, password: str, trust: TlsVerification) -> AsyncIterator[ManagementClient]:
     """Opens a session with the management API. It ignores proxy variables, because the broker is in the cluster."""
     tls: ssl.SSLContext | bool = True
     server_name = None
@@ -214,7 +227,7 @@ async def management(url: str, user: str, password: str, trust: Trust) -> AsyncI
         try:
             tls = await asyncio.to_thread(_trusting, trust.ascii)
         except (ssl.SSLError, ValueError):
-            raise Unverified("its CA certificate is not in PEM format") from None
+            raise CertificateNotVerified("its CA certificate is not in PEM format") from None
     headers = {"Authorization": "Basic " + b64encode(f"{user}:{password}".encode()).decode()}
     async with aiohttp.ClientSession(headers=headers, timeout=aiohttp.ClientTimeout(total=SECONDS)) as session:
-        yield Management(session, url, tls, server_name)
+        yield ManagementClient(session, url, tls, server_name)

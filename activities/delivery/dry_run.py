@@ -13,8 +13,8 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.delivery import passwords
 from activities.delivery.backup import Values
 from workflows.api.kinds import SECRET
-from workflows.reconcile.observed import Body, Key, Seen, mention
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.observed import Body, ObjectKey, Observed, mention
+from workflows.reconcile.ownership import OwnershipMarks
 
 
 def with_next_password(values: Values) -> Values:
@@ -22,7 +22,7 @@ def with_next_password(values: Values) -> Values:
     return {**values, "password": passwords.new()}
 
 
-async def apply(cluster: Cluster, secret: Object, marks: Marks, seen: Seen, if_denied: str = "") -> str:
+async def apply(cluster: Cluster, secret: Object, marks: OwnershipMarks, seen: Observed, if_denied: str = "") -> str:
     """Tries to apply the manifest of an order's Secret, which may be missing."""
     live = seen.of(secret)
     if live is not None and not marks.own(live.metadata):
@@ -30,17 +30,17 @@ async def apply(cluster: Cluster, secret: Object, marks: Marks, seen: Seen, if_d
     return await _attempt(lambda: cluster.apply(SECRET, secret, force=True, dry_run=True), secret, seen, if_denied)
 
 
-async def patch(cluster: Cluster, secret: Object, seen: Seen, if_denied: str) -> str:
+async def patch(cluster: Cluster, secret: Object, seen: Observed, if_denied: str) -> str:
     """Tries to merge the manifest into an existing Secret. Unlike an apply, that can remove another manager's keys."""
     change = {"metadata": secret["metadata"], "data": secret["data"]}
-    return await _attempt(lambda: cluster.patch(*Key.of(secret), change, dry_run=True), secret, seen, if_denied)
+    return await _attempt(lambda: cluster.patch(*ObjectKey.of(secret), change, dry_run=True), secret, seen, if_denied)
 
 
 def describe_foreign(secret: Body) -> str:
     return f"{mention(secret)} is not owned by this order"
 
 
-async def _attempt(request: Callable[[], Awaitable[Object]], secret: Body, seen: Seen, if_denied: str) -> str:
+async def _attempt(request: Callable[[], Awaitable[Object]], secret: Body, seen: Observed, if_denied: str) -> str:
     live = seen.of(secret)
     if live is not None and live.immutable:
         return f"{mention(secret)} is immutable; delete it, and the operator will recreate it"

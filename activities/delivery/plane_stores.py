@@ -18,11 +18,11 @@ from activities.step.context import StepContext
 from workflows.api.controlplane import ControlPlane, allowed_namespaces, narrowed
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.tenant_store import MISSING_STORES
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.children.state import as_declared, decide_declared, foreign_or_deleting, writes_of
 from workflows.reconcile.concurrency import side_by_side
-from workflows.reconcile.decision import Act, Decision, Write, write
-from workflows.reconcile.observed import Body, Key, Seen, child_of
+from workflows.reconcile.decision import Decision, Write, WriteOperation, write
+from workflows.reconcile.observed import Body, ObjectKey, Observed, child_of
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS
 
 _AT_ONCE = 8
@@ -34,7 +34,7 @@ _MOST_NAMED = 3
 
 
 @dataclass(frozen=True)
-class Unwritten:
+class MissingStores:
     """Describes the stores that are still missing. Only the orders that need them become not Ready.
 
     writes  a write for each namespace that was not visited, so that a read-only check finds a reconciliation due
@@ -58,14 +58,14 @@ async def with_allowed_namespaces(ctx: StepContext) -> ControlPlane:
     return narrowed(ctx.plane, (), allowed_namespaces(raw["spec"]) if raw else ())
 
 
-async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> Unwritten:
+async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> MissingStores:
     """Writes the missing and the changed objects. A namespace that rejects them does not stop the others."""
     try:
         due = await _due(ctx, wanted)
     except ClusterError as error:
         if error.transient:
             raise
-        return Unwritten(f"{MISSING_STORES} {error}.", REFRESH_SECONDS)
+        return MissingStores(f"{MISSING_STORES} {error}.", REFRESH_SECONDS)
 
     pending: dict[str, list[Body]] = {}
     for body in due:
@@ -73,21 +73,21 @@ async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> Unwritten:
     errors = await _visit(ctx, ctx.guard, pending) if ctx.guard else {}
 
     if not (pending or errors):
-        return Unwritten()
+        return MissingStores()
     requeue_after = WAIT_SECONDS if pending else REFRESH_SECONDS
-    writes = tuple(write(Act.APPLY, bodies[0]) for bodies in pending.values())
-    return Unwritten(_message(len(pending), errors), requeue_after, writes)
+    writes = tuple(write(WriteOperation.APPLY, bodies[0]) for bodies in pending.values())
+    return MissingStores(_message(len(pending), errors), requeue_after, writes)
 
 
 async def _due(ctx: StepContext, wanted: Sequence[Body]) -> list[Body]:
     """Returns the objects that are missing, or are the ControlPlane's own and differ from their manifest."""
-    due = {Key.of(body): body for body in wanted}
+    due = {ObjectKey.of(body): body for body in wanted}
     marks = ctx.marks
     for kind, name in dict.fromkeys((key.kind, key.name) for key in due):
         async with aclosing(ctx.management.pages(kind, name=name)) as pages:
             async for page in pages:
                 for raw in page["items"]:
-                    key = Key(kind, raw["metadata"]["namespace"], name)
+                    key = ObjectKey(kind, raw["metadata"]["namespace"], name)
                     if key not in due:
                         continue
                     child = child_of(kind, raw)
@@ -127,9 +127,9 @@ async def _write_store(ctx: StepContext, bodies: Sequence[Body]) -> None:
         await projection.drive(partial(_decide_store, ctx, bodies))
 
 
-def _decide_store(ctx: StepContext, bodies: Sequence[Body], seen: Seen) -> Removing:
+def _decide_store(ctx: StepContext, bodies: Sequence[Body], seen: Observed) -> RemovalDecision:
     """Returns the writes that create or update a store's objects. Objects of another owner are left alone."""
-    return Removing(writes=writes_of([decide_declared(body, ctx.marks, seen) for body in bodies]))
+    return RemovalDecision(writes=writes_of([decide_declared(body, ctx.marks, seen) for body in bodies]))
 
 
 def _message(pending: int, errors: dict[str, str]) -> str:

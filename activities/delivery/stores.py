@@ -19,11 +19,11 @@ from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET, SECRET_STORE, STORE_KINDS
 from workflows.api.meta import find, is_true
 from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.delivery.removal import EXTERNAL_SECRETS, PUSHES, STORE_GRACE, overdue_pushes
 from workflows.delivery.store import credentials_of, describe_deleted, describe_recheck, release
 from workflows.reconcile import settings
-from workflows.reconcile.observed import Seen, child_of, reference
+from workflows.reconcile.observed import Observed, child_of, reference
 
 
 async def store_fault(ctx: StepContext, namespace: str) -> str:
@@ -113,11 +113,11 @@ async def _release(ctx: StepContext, namespace: str) -> None:
         return  # the store would not come back, and the removal of the orders needs it to delete their backups
     body = reference(PUSH_SECRET, namespace, f"{ctx.marks.prefix}backup")
 
-    def decide(seen: Seen) -> Removing:
+    def decide(seen: Observed) -> RemovalDecision:
         push = seen.of(body)
         if push is None or not ctx.marks.own(push.metadata):
-            return Removing()
-        return Removing(writes=release(push))
+            return RemovalDecision()
+        return RemovalDecision(writes=release(push))
 
     async with await ctx.projection() as projection:
         await projection.get(body)

@@ -19,7 +19,7 @@ from workflows.api.kinds import (
     SECRET,
 )
 from workflows.api.lockout import Lockout
-from workflows.children.progress import Progress, nothing_to_do
+from workflows.children.progress import LockoutProgress, nothing_to_do
 from workflows.keystone.lookup import proof_kind
 from workflows.lockout import cutoffs, grants
 from workflows.lockout.endpoints import decide_endpoints
@@ -28,28 +28,28 @@ from workflows.lockout.users import decide_user
 
 
 @implements(cutoffs.DISABLE_USER)
-async def disable_user(ctx: StepContext, lockout: Lockout) -> Progress:
+async def disable_user(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
     async with await ctx.projection(fill=with_password) as projection:
         await projection.list(ctx.plane.namespace, {KORC_USER, KORC_DOMAIN, SECRET, proof_kind(ctx.plane)})
         return await projection.drive(partial(decide_user, ctx.children, lockout))
 
 
 @implements(cutoffs.DISABLE_ENDPOINTS)
-async def disable_endpoints(ctx: StepContext, lockout: Lockout) -> Progress:
+async def disable_endpoints(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, (KORC_ENDPOINT, proof_kind(ctx.plane)))
         return await projection.drive(partial(decide_endpoints, ctx.children, lockout))
 
 
 @implements(cutoffs.DISABLE_PROJECT)
-async def disable_project(ctx: StepContext, lockout: Lockout) -> Progress:
+async def disable_project(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, (KORC_PROJECT, proof_kind(ctx.plane)))
         return await projection.drive(partial(decide_project, ctx.children, lockout))
 
 
 @implements(cutoffs.WITHDRAW_ROLES)
-async def withdraw_roles(ctx: StepContext, lockout: Lockout) -> Progress:
+async def withdraw_roles(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
     if lockout.undo:
         return nothing_to_do()  # the order grants its roles again by itself
     async with await ctx.projection() as projection:
@@ -59,7 +59,7 @@ async def withdraw_roles(ctx: StepContext, lockout: Lockout) -> Progress:
 
 
 @implements(cutoffs.REVOKE_CREDENTIALS)
-async def revoke_credentials(ctx: StepContext, lockout: Lockout) -> Progress:
+async def revoke_credentials(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
     """Deletes the order's application credentials for a lockout.
 
     `revoke --undo` finishes these deletions too, because a credential would work again once its user is enabled.

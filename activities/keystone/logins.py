@@ -16,7 +16,7 @@ from workflows.logins.clouds import CACERT, DOCUMENT, Cloud
 
 
 @dataclass(frozen=True)
-class Consumer:
+class ClientEndpoint:
     """Describes how the clients that read an order's Secret reach Keystone.
 
     block      the order's `secret` block, which asks for additional formats
@@ -41,7 +41,9 @@ async def read_secret(ctx: StepContext, children: Manifests, suffix: str, key: s
     return secret
 
 
-async def consumer_of(ctx: StepContext, block: LoginSecretSpec | None, secret: str, source_namespace: str) -> Consumer:
+async def consumer_of(
+    ctx: StepContext, block: LoginSecretSpec | None, secret: str, source_namespace: str
+) -> ClientEndpoint:
     """Reads how the order's clients reach Keystone.
 
     secret            the password, or the application credential's secret
@@ -55,7 +57,7 @@ async def consumer_of(ctx: StepContext, block: LoginSecretSpec | None, secret: s
     elif not ctx.plane.external and cloud.interface != "internal":
         source = await ctx.management.get(SECRET, source_namespace, ctx.children.name("source"))
         cloud = legacy.with_delivered_interface(cloud, text_of(source, DOCUMENT), secret)
-    return Consumer(cloud, block, authority)
+    return ClientEndpoint(cloud, block, authority)
 
 
 async def authority_of(ctx: StepContext) -> str | None:

@@ -12,21 +12,21 @@ from workflows.api.kinds import LEASE
 from workflows.keystone.lookup import proof_kind
 from workflows.keystone.resync import decide
 from workflows.keystone.resync.declared import KEYSTONE
-from workflows.keystone.resync.probes import Reply
-from workflows.reconcile.inspecting import Inspected, Inspecting
+from workflows.keystone.resync.probes import InspectionProgress
+from workflows.reconcile.inspection_payloads import InspectionInput, InspectionResult
 
 
 @implements(KEYSTONE)
-async def ask_keystone(ctx: StepContext, request: Inspecting) -> Inspected:
+async def ask_keystone(ctx: StepContext, request: InspectionInput) -> InspectionResult:
     """Asks Keystone, if that is due, whether the order's resources were changed by hand, and reports such changes."""
     assert ctx.kind.inspection is not None, "only a kind that declares it is inspected"
-    inquiry = decide.Inquiry(request, ctx.kind.inspection, ctx.children)
+    inquiry = decide.DriftCheck(request, ctx.kind.inspection, ctx.children)
     kinds = {children.resource for children in ctx.kind.children}.intersection(decide.KINDS)
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, {*kinds, proof_kind(ctx.plane)})
         # The id is the same in each attempt, so a repeated activity goes on with its probes.
         state = inquiry.start_if_due(activity.info().scheduled_time.isoformat(), projection.seen)
-        reply = Reply()
+        reply = InspectionProgress()
         if state.id:
             reply = await projection.drive(partial(inquiry.reply, state))
         if not reply.linger:
@@ -35,4 +35,4 @@ async def ask_keystone(ctx: StepContext, request: Inspecting) -> Inspected:
             await projection.drive(partial(inquiry.final_writes, reply))
             if state.id:
                 state = decide.closed(state, reply, projection.seen.now)
-        return Inspected(verdicts=inquiry.verdicts(state, projection.seen), state=state)
+        return InspectionResult(verdicts=inquiry.verdicts(state, projection.seen), state=state)

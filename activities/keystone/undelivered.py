@@ -15,14 +15,14 @@ from workflows.api.kinds import KORC_USER, SECRET
 from workflows.delivery.secret import delivered_name, delivered_reference
 from workflows.logins import passwords
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 
 
 async def deliver_if_replaced(
     ctx: StepContext,
     decision: Decision,
     generation: int | None,
-    seen: Seen,
+    seen: Observed,
     deliver: Callable[[StepContext], Awaitable[Decision]],
 ) -> Decision:
     """Runs the delivery's step if the workflow will skip it, and the delivered password has been replaced.
@@ -42,7 +42,7 @@ async def deliver_if_replaced(
     return replace(decision, verdict=decision.verdict.model_copy(update={"message": message}))
 
 
-async def _is_undelivered(ctx: StepContext, generation: int | None, seen: Seen) -> bool:
+async def _is_undelivered(ctx: StepContext, generation: int | None, seen: Observed) -> bool:
     """True if Keystone has this generation's password, and the delivered Secret has another one."""
     ref = ctx.inputs.ref
     user = ctx.children.own(KORC_USER, "user", seen)

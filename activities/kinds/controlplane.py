@@ -18,18 +18,18 @@ from activities.projection import claims
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.api import probed
+from workflows.api import probed_login
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, MARIADB, SECRET
 from workflows.api.meta import Condition, Meta, find
-from workflows.api.openbao import CLIENT, CLIENT_KEYS, Bao
+from workflows.api.openbao import CLIENT, CLIENT_KEYS, OpenBaoAddress
 from workflows.children.manifests import Manifests
-from workflows.controlplane import database, decide, kind, logins, manifests, probe, reasons, rivals
-from workflows.controlplane.probing import Probing
+from workflows.controlplane import database, decide, eligibility, kind, logins, manifests, probe, reasons
+from workflows.controlplane.probe_input import AdminProbeInput
 from workflows.delivery import database_engine
 from workflows.logins.clouds import CACERT, DOCUMENT
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import REFERENCE_LEASE
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 from workflows.reconcile.verdict import Verdict
 
 _OPENBAO_SECONDS = 10.0
@@ -99,7 +99,7 @@ async def _check_database(ctx: StepContext, unwritten: str) -> Decision:
     plane = ctx.plane
     assert plane.database is not None, "the plane issues credentials"
     neighbours = await ctx.management.list(CONTROL_PLANE, plane.namespace)
-    if duplicate := rivals.duplicate_database(plane, neighbours["items"]):
+    if duplicate := eligibility.duplicate_database(plane, neighbours["items"]):
         return Decision(verdict=duplicate)
 
     server = plane.database.cluster_ref.name
@@ -115,7 +115,7 @@ async def _check_database(ctx: StepContext, unwritten: str) -> Decision:
         return Decision(verdict=database.not_onboarded(plane, str(error)))
 
 
-async def _run_statement(ctx: StepContext, bao: Bao) -> Decision:
+async def _run_statement(ctx: StepContext, bao: OpenBaoAddress) -> Decision:
     """Logs in to OpenBao as the plane's orders will, and has it run a statement on the MariaDB."""
     plane = ctx.plane
     async with await ctx.projection() as projection:
@@ -139,12 +139,12 @@ async def _rival(ctx: StepContext) -> Verdict | None:
     if running := await _reference_running(ctx, reasons.ADMIN_CREDENTIAL_READY):
         return running
     neighbours = await ctx.management.list(CONTROL_PLANE, ctx.plane.namespace)
-    return rivals.duplicate(ctx.plane, neighbours["items"])
+    return eligibility.duplicate(ctx.plane, neighbours["items"])
 
 
 async def _reference_running(ctx: StepContext, condition: str) -> Verdict | None:
     lease = await ctx.management.get(LEASE, ctx.options.reference_namespace, REFERENCE_LEASE)
-    return rivals.reference_running(condition, lease, datetime.now(UTC))
+    return eligibility.reference_running(condition, lease, datetime.now(UTC))
 
 
 def _stored_condition(ctx: StepContext, type_: str) -> Condition | None:
@@ -189,10 +189,12 @@ async def _without_login(ctx: StepContext, fault: Verdict) -> Decision:
         return await projection.drive(lambda seen: Decision(verdict=fault, writes=probe.remove_probes(children, seen)))
 
 
-async def _probing(ctx: StepContext, source: logins.LoginSource, values: logins.LoginValues, seen: Seen) -> Probing:
+async def _probing(
+    ctx: StepContext, source: logins.LoginSource, values: logins.LoginValues, seen: Observed
+) -> AdminProbeInput:
     """Gathers the input of the decisions on the admin login."""
     plane = ctx.plane
-    probing = Probing(
+    probing = AdminProbeInput(
         children=ctx.children,
         digest=values.digest,
         has_password=values.has_password,
@@ -219,7 +221,7 @@ async def _has_children(ctx: StepContext) -> bool:
     return False
 
 
-async def _lift_refusal(ctx: StepContext, probing: Probing, projection: Projection) -> None:
+async def _lift_refusal(ctx: StepContext, probing: AdminProbeInput, projection: Projection) -> None:
     """Deletes the record of a refused login once the login has changed, or after a `resync`, so that it is probed."""
     refusal = manifests.refusal_record(ctx.children)
     if ctx.guard is None or projection.seen.of(refusal) is None:
@@ -227,7 +229,7 @@ async def _lift_refusal(ctx: StepContext, probing: Probing, projection: Projecti
     if probe.is_refused(probing, projection.seen) and not ctx.inputs.resync:
         return
     await ctx.guard.check()
-    await claims.drop(ctx.management, ctx.plane.namespace, ctx.marks.labels, keep=(probed.lease_name(ctx.plane),))
+    await claims.drop(ctx.management, ctx.plane.namespace, ctx.marks.labels, keep=(probed_login.lease_name(ctx.plane),))
     await projection.get(refusal)
 
 
@@ -240,8 +242,8 @@ def _fill(children: Manifests, values: logins.LoginValues, body: Object) -> Obje
     return with_values(body, values.for_korc)
 
 
-async def _write_stores(ctx: StepContext) -> plane_stores.Unwritten:
+async def _write_stores(ctx: StepContext) -> plane_stores.MissingStores:
     if not ctx.options.openbao_url:
-        return plane_stores.Unwritten()
+        return plane_stores.MissingStores()
     plane = await plane_stores.with_allowed_namespaces(ctx)
     return await plane_stores.write_stores(ctx, manifests.stores(plane, ctx.marks, ctx.options.openbao_url))

@@ -26,12 +26,12 @@ from workflows.api.orders.credentialrotation import ACCOUNT, ADMIN, CredentialRo
 from workflows.children.manifests import Manifests
 from workflows.credentialrotation import kind, reasons, targets
 from workflows.credentialrotation.decide import decide
-from workflows.credentialrotation.targets import Target, false_verdict
+from workflows.credentialrotation.targets import RotationTarget, false_verdict
 from workflows.delivery.overlap import CREDENTIAL
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Key, Seen, child_of
+from workflows.reconcile.observed import ObjectKey, Observed, child_of
 from workflows.reconcile.order import OrderRef, plane_of
-from workflows.reconcile.payloads import OrderSeen, StepInput
+from workflows.reconcile.payloads import ObservedOrder, StepInput
 from workflows.reconcile.times import rfc3339
 from workflows.reconcile.verdict import Verdict
 
@@ -41,7 +41,7 @@ _log = logging.getLogger(__name__)
 class _Rotatable(NamedTuple):
     """A credential, and the function that requests its successor. Calling that function again changes nothing."""
 
-    target: Target
+    target: RotationTarget
     request: Callable[[], Awaitable[None]]
 
 
@@ -83,7 +83,7 @@ async def rotate_credential(ctx: StepContext) -> Decision:
     return Decision(verdict=decision.verdict, fields={"replaces": None, "targetState": None})
 
 
-async def _record_start(ctx: StepContext, resource_version: str, replaces: str, target: Target) -> None:
+async def _record_start(ctx: StepContext, resource_version: str, replaces: str, target: RotationTarget) -> None:
     """Writes into the status which credential is to be replaced. It precedes the request, so no retry rotates twice."""
     ref = ctx.inputs.ref
     order = ctx.inputs.order
@@ -146,7 +146,7 @@ async def _account(ctx: StepContext, name: str) -> _Rotatable | Verdict:
 
     services = ctx.kinds.registry[ref.kind]
     plane_key = "/".join(plane_of(service))
-    order = OrderSeen(
+    order = ObservedOrder(
         uid=service["metadata"]["uid"], plane_key=plane_key, spec=service["spec"], status=service.get("status") or {}
     )
     inputs = StepInput(ref=ref, order=order, plane=ControlPlane.model_validate(raw) if raw else None)
@@ -168,8 +168,8 @@ async def _credentials(ctx: StepContext, children: Manifests) -> dict[int, Child
     resource = KORC_APPLICATION_CREDENTIAL
     namespace = children.plane.namespace
     listed = await ctx.management.list(resource, namespace, labels=children.marks.labels)
-    live = {Key(resource, namespace, raw["metadata"]["name"]): child_of(resource, raw) for raw in listed["items"]}
-    return children.generations(resource, CREDENTIAL, Seen(children=live, now=datetime.now(UTC)))
+    live = {ObjectKey(resource, namespace, raw["metadata"]["name"]): child_of(resource, raw) for raw in listed["items"]}
+    return children.generations(resource, CREDENTIAL, Observed(children=live, now=datetime.now(UTC)))
 
 
 async def _read(ctx: StepContext, resource: Kind, namespace: str, name: str) -> Child | None:

@@ -11,7 +11,7 @@ from activities.step.functions import implements
 from workflows.api.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
 from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
 from workflows.keystone.lookup import proof_kind
-from workflows.keystone.services.catalog import Entry
+from workflows.keystone.services.catalog import CatalogManifests
 from workflows.keystonecatalogentry import kind
 from workflows.keystonecatalogentry.decide import SUFFIXES, EntryOrder, decide
 from workflows.keystonecatalogentry.service_type import ServiceType
@@ -29,7 +29,7 @@ async def provision_catalog_entry(ctx: StepContext) -> Decision:
     names = tuple(_TYPES.get_all_types(spec.service_type))
     may_be_shared = not ctx.options.shared_types.isdisjoint(names)
     exclusive = None if may_be_shared else ServiceType(ctx.children, spec.service_type, names)
-    entry = Entry(
+    entry = CatalogManifests(
         children=ctx.children,
         type=spec.service_type,
         name=spec.service_name or ref.name,

@@ -10,22 +10,22 @@ from datetime import UTC, datetime
 
 from temporalio import activity
 
-from activities.clients.errors import ClusterError, Failure, NotServed
+from activities.clients.errors import ClusterError, NotServed, StepError
 from activities.clients.kube.cluster import Cluster
-from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
-from activities.lockout.passes import Passes
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
+from activities.lockout.passes import LockoutPassRunner
 from activities.orders.cluster_names import ClusterNames
 from activities.orders.planes import plane_of_tenant
-from activities.projection.errors import Moved
+from activities.projection.errors import StepObsolete
 from activities.step.errors import at_boundary
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, LEASE
-from workflows.api.lockout import INTACT, PROJECTS, REPORT, UNREADY, Lockout, LockoutPhase, Report, shortened
+from workflows.api.lockout import INTACT, PROJECTS, REPORT, UNREADY, Lockout, LockoutPhase, LockoutReport, shortened
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.keystone.membership import granted
 from workflows.lockout import contract, decide
-from workflows.lockout.contract import LeaseRef, Next
+from workflows.lockout.contract import LeaseRef, NextPass
 from workflows.lockout.decide import Tenant, TenantOrder
 from workflows.reconcile import gates
 from workflows.reconcile.order import OrderRef, plane_of
@@ -36,34 +36,34 @@ _TARGET_SECONDS = 3.0
 """The time for reading the orders on a target cluster. One that does not respond must not delay the lockout."""
 
 
-class Enforcer:
+class LockoutEnforcer:
     """Provides the activity that the lockout's workflow repeats."""
 
-    def __init__(self, clusters: Clusters, registry: Registry, passes: Passes) -> None:
+    def __init__(self, clusters: Clusters, registry: Registry, passes: LockoutPassRunner) -> None:
         self._clusters = clusters
         self._registry = registry
         self._registered = ClusterNames(clusters, registry)
         self._passes = passes
 
     @activity.defn(name=contract.ACTIVITY)
-    async def enforce(self, lease: LeaseRef) -> Next:
+    async def enforce(self, lease: LeaseRef) -> NextPass:
         """Runs one pass, writes its report on the lockout's Lease, and returns when the next pass is due."""
         with at_boundary():
             management = self._clusters.management
             live = await management.get(LEASE, lease.namespace, lease.name)
             lockout = Lockout.of(live) if live else None
             if lockout is None:
-                return Next()
+                return NextPass()
             report = decide.begun(lockout, datetime.now(UTC))
             if decide.is_expired(report, datetime.now(UTC)):
                 # Bound to the version, because the command may have just written a new request.
                 await management.delete(LEASE, lease.namespace, lease.name, lockout.uid, lockout.resource_version)
-                return Next()
+                return NextPass()
             try:
                 report = await self._advance(lockout, report)
-            except Moved:
-                return Next(seconds=decide.FIRST_PAUSE)  # the Lease has another request
-            except (Failure, BadKubeconfig, Unregistered) as error:
+            except StepObsolete:
+                return NextPass(seconds=decide.FIRST_PAUSE)  # the Lease has another request
+            except (StepError, BadKubeconfig, UnregisteredCluster) as error:
                 report = report.model_copy(update={"trouble": shortened(str(error))})
             except Exception as error:  # its text may quote a Secret, and the command must not wait without a reason
                 _log.error(
@@ -75,9 +75,9 @@ class Enforcer:
             if report != lockout.report:
                 await self._annotate(lockout, {REPORT: report.text})
                 _log_progress(lockout, report)
-            return Next(seconds=decide.pause(report, datetime.now(UTC)))
+            return NextPass(seconds=decide.pause(report, datetime.now(UTC)))
 
-    async def _advance(self, lockout: Lockout, report: Report) -> Report:
+    async def _advance(self, lockout: Lockout, report: LockoutReport) -> LockoutReport:
         """Does the work of the present phase, and returns the next report."""
         if report.phase is LockoutPhase.RESTORED:
             return report
@@ -127,7 +127,7 @@ class Enforcer:
         try:
             async with asyncio.timeout(_TARGET_SECONDS):
                 return await self._orders(lockout, planes)
-        except Unregistered:
+        except UnregisteredCluster:
             return Tenant()  # no order is served under this name
         except TimeoutError:
             return Tenant(unread=f"cluster {lockout.cluster} did not respond")
@@ -172,7 +172,7 @@ async def _orders_of(
     return orders
 
 
-def _log_progress(lockout: Lockout, report: Report) -> None:
+def _log_progress(lockout: Lockout, report: LockoutReport) -> None:
     subject = f"lockout of namespace {lockout.namespace} from the ControlPlanes in {lockout.plane_namespace}"
     if report.trouble:
         _log.warning("%s: %s", subject, report.trouble, extra={"cluster": lockout.cluster})

@@ -15,14 +15,14 @@ from enum import Enum
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
-from activities.clients.kube.clusters import BadKubeconfig, Clusters, Registration, Unregistered, namespaces_of
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, Registration, UnregisteredCluster, namespaces_of
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import LEASE
 from workflows.declaration.kind import Registry
 from workflows.declaration.owners import namespace_label
 from workflows.reconcile.naming import order_named
 from workflows.reconcile.order import OrderRef, holder_of
-from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.payloads import ObservedOrder
 
 _log = logging.getLogger(__name__)
 
@@ -37,7 +37,7 @@ _ANSWER_SECONDS = 2.0
 _LISTED_SECONDS = 30.0
 
 
-class Match(Enum):
+class RegistrationMatch(Enum):
     """Whether another registration leads to the same order."""
 
     SAME = "both cluster registrations find the order with the same UID, so they are the same cluster"
@@ -73,10 +73,12 @@ class ClusterNames:
         if own is None:
             return (ref.cluster,)
         matches = await asyncio.gather(*(self._match(own, other, ref, uid) for other in registrations))
-        return tuple(other.name for other, match in zip(registrations, matches, strict=True) if match is Match.SAME)
+        return tuple(
+            other.name for other, match in zip(registrations, matches, strict=True) if match is RegistrationMatch.SAME
+        )
 
     async def locate_children(
-        self, ref: OrderRef, order: OrderSeen, plane: ControlPlane | None, *, transfer_claim: bool
+        self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None, *, transfer_claim: bool
     ) -> OrderRef:
         """Returns the order's reference, with `made_on` set to the cluster name that its children carry.
 
@@ -108,7 +110,7 @@ class ClusterNames:
         labelled = order_named(ref.kind, lease["metadata"].get("labels") or {})
         return ref.under((labelled or holder).cluster)
 
-    async def _claim(self, ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> Object | None:
+    async def _claim(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> Object | None:
         """Reads the claim of an order on a target cluster. Returns None for any other order, and without a claim."""
         if not ref.cluster:
             return None
@@ -146,44 +148,44 @@ class ClusterNames:
         if other is None or own is None:
             return True
         match = await self._match(own, other, ref, uid)
-        if match is Match.UNKNOWN:
+        if match is RegistrationMatch.UNKNOWN:
             raise AnotherName(
                 f"{holder.workflow_id} is recorded as the owner of this order's resource, and cluster"
                 f" {holder.cluster} is unreachable, so the operator makes no changes. If {ref.cluster} is the same"
                 f" cluster under another name, delete the Secret that registers {holder.cluster}."
             )
-        return match is not Match.DIFFERENT
+        return match is not RegistrationMatch.DIFFERENT
 
-    async def _match(self, own: Registration, other: Registration, ref: OrderRef, uid: str) -> Match:
+    async def _match(self, own: Registration, other: Registration, ref: OrderRef, uid: str) -> RegistrationMatch:
         """Reads the order through the registration `other`, to find out whether both lead to the same cluster.
 
         `DIFFERENT` and `UNKNOWN` are cached, so that not every reconciliation asks all other clusters.
         """
         if own.name == other.name:
-            return Match.SAME
+            return RegistrationMatch.SAME
         now = time.monotonic()
         pair = frozenset({own, other})
         if now < self._different_until.get(pair, 0.0):
-            return Match.DIFFERENT
+            return RegistrationMatch.DIFFERENT
         if now < self._silent_until.get(other, 0.0):
-            return Match.UNKNOWN
+            return RegistrationMatch.UNKNOWN
         try:
             async with asyncio.timeout(_ANSWER_SECONDS):
                 limits = namespaces_of(await self._clusters.registration(other.name))
                 if limits and ref.namespace not in limits:
-                    return Match.OUTSIDE
+                    return RegistrationMatch.OUTSIDE
                 cluster = await self._clusters.get(other.name)
                 order = await cluster.get(self._registry[ref.kind].resource, ref.namespace, ref.name)
-        except (ClusterError, BadKubeconfig, Unregistered, TimeoutError):
+        except (ClusterError, BadKubeconfig, UnregisteredCluster, TimeoutError):
             self._silent_until[other] = now + _SILENT_SECONDS
-            return Match.UNKNOWN
+            return RegistrationMatch.UNKNOWN
         if order is not None and order["metadata"]["uid"] == uid:
-            return Match.SAME
+            return RegistrationMatch.SAME
         self._different_until = {
             other_pair: until for other_pair, until in self._different_until.items() if now < until
         }
         self._different_until[pair] = now + _DIFFERENT_SECONDS
-        return Match.DIFFERENT
+        return RegistrationMatch.DIFFERENT
 
     async def _registrations(self) -> list[Registration]:
         if time.monotonic() - self._listed_at > _LISTED_SECONDS:

@@ -1,4 +1,4 @@
-"""Turns an order of the API server into the `OrderSeen` that workflows receive, and decides whether it is paused."""
+"""Parses an order into the `ObservedOrder` that workflows receive, and decides whether it is paused."""
 
 from __future__ import annotations
 
@@ -9,22 +9,22 @@ from workflows.api.lockout import Lockout, LockoutPhase, version_of
 from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.api.requests import RESYNC_REQUESTED, ROTATE, ROTATE_NOW
 from workflows.declaration.kind import OrderKind
-from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.inherited import InheritedMetadata
 from workflows.reconcile.observed import fingerprint
 from workflows.reconcile.order import plane_of
-from workflows.reconcile.payloads import Admitted, OrderSeen
+from workflows.reconcile.payloads import AdmissionResult, ObservedOrder
 
 _LONGEST_REQUEST = 256
 """A longer value of an annotation is replaced by its digest, because it is part of every step's input."""
 
 
-def parse_order(raw: Object, finalizer: str, check_every: float) -> OrderSeen:
+def parse_order(raw: Object, finalizer: str, check_every: float) -> ObservedOrder:
     meta = raw["metadata"]
     spec = raw.get("spec") or {}
     if raw.get("kind") == CONTROL_PLANE.kind:
         spec = without_consents(spec)  # each step's input is stored in the history
     paused = is_paused(meta.get("annotations"))
-    return OrderSeen(
+    return ObservedOrder(
         uid=meta["uid"],
         generation=meta.get("generation") or 0,
         resource_version=meta["resourceVersion"],
@@ -32,7 +32,7 @@ def parse_order(raw: Object, finalizer: str, check_every: float) -> OrderSeen:
         finalized=finalizer in (meta.get("finalizers") or []),
         paused=f"Reconciliation is paused by the annotation {PAUSED} on this order." if paused else "",
         deleted=meta.get("deletionTimestamp"),
-        inherited=Inherited.of(meta),
+        inherited=InheritedMetadata.of(meta),
         refresh=_annotation(raw, REFRESH),
         resync=_annotation(raw, RESYNC_REQUESTED),
         check_every=check_every,
@@ -46,7 +46,7 @@ def _annotation(raw: Object, annotation: str) -> str:
     return value if len(value) <= _LONGEST_REQUEST else fingerprint(value.encode())
 
 
-def with_rotation(order: OrderSeen, kind: OrderKind, raw: Object) -> OrderSeen:
+def with_rotation(order: ObservedOrder, kind: OrderKind, raw: Object) -> ObservedOrder:
     """Adds the rotation that an annotation requests. It is ignored unless it names the live credential."""
     rotate = _annotation(raw, ROTATE)
     rotate_now = _annotation(raw, ROTATE_NOW)
@@ -59,7 +59,7 @@ def with_rotation(order: OrderSeen, kind: OrderKind, raw: Object) -> OrderSeen:
     return order.model_copy(update={"replaces": name, "revokes": name == rotate_now})
 
 
-def with_lifted_pause(admitted: Admitted, lockouts: list[Lockout]) -> Admitted:
+def with_lifted_pause(admitted: AdmissionResult, lockouts: list[Lockout]) -> AdmissionResult:
     """Ignores an order's pause while a lockout is undone, because the lockout has ignored the pause too.
 
     This applies only to a spec that was fully provisioned before, because the pause may be holding back an edit.
@@ -70,7 +70,7 @@ def with_lifted_pause(admitted: Admitted, lockouts: list[Lockout]) -> Admitted:
     return admitted.model_copy(update={"order": admitted.order.model_copy(update={"paused": "", "restoring": True})})
 
 
-def with_plane_pause(admitted: Admitted) -> Admitted:
+def with_plane_pause(admitted: AdmissionResult) -> AdmissionResult:
     """Marks the order as paused if its plane is."""
     if admitted.plane is None or not admitted.plane.paused or admitted.order.paused:
         return admitted

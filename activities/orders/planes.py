@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from activities.clients.kube.cluster import Cluster, Object
-from workflows.api import probed
+from workflows.api import probed_login
 from workflows.api.controlplane import ControlPlane, plane_for
 from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.declaration.kind import Registry
@@ -21,5 +21,5 @@ async def plane_of_tenant(
     if not is_served or not plane.external:
         return plane
     # That Lease is not watched, but the plane's status changes after each new record.
-    lease = await management.reads.since_scheduled(LEASE, plane.namespace, probed.lease_name(plane))
-    return probed.as_probed(plane, probed.on_lease(lease))
+    lease = await management.reads.since_scheduled(LEASE, plane.namespace, probed_login.lease_name(plane))
+    return probed_login.as_probed(plane, probed_login.on_lease(lease))

@@ -9,11 +9,11 @@ from datetime import UTC, datetime
 from activities.clients.kube.cluster import Object
 from workflows.api.child import Child
 from workflows.api.kinds import Kind
-from workflows.reconcile.observed import Key, Seen, child_of
+from workflows.reconcile.observed import ObjectKey, Observed, child_of
 
 
 class Cache:
-    """Collects what the step reads, and hands it to decisions as a `Seen`, which describes most of the fields.
+    """Collects what the step reads, and hands it to decisions as an `Observed`, which describes most of the fields.
 
     changed  is set whenever an object is recorded or forgotten
     unread   the children that count as missing although they have not been read (`Projection.expect_missing`)
@@ -29,12 +29,12 @@ class Cache:
         admin_since: datetime | None = None,
         admit: Callable[[Child], bool] | None = None,
     ) -> None:
-        self.children: dict[Key, Child] = {}
+        self.children: dict[ObjectKey, Child] = {}
         self.claims: dict[str, str] = {}
-        self.absent: set[Key] = set()
-        self.unread: set[Key] = set()
+        self.absent: set[ObjectKey] = set()
+        self.unread: set[ObjectKey] = set()
         self.unserved: set[Kind] = set()
-        self.stranded: set[Key] = set()
+        self.stranded: set[ObjectKey] = set()
         self.changed = asyncio.Event()
         self._deleted: set[str] = set()
         self._uid = uid
@@ -44,8 +44,8 @@ class Cache:
         self._admit = admit
 
     @property
-    def seen(self) -> Seen:
-        return Seen(
+    def seen(self) -> Observed:
+        return Observed(
             children=dict(self.children),
             claims=dict(self.claims),
             absent=frozenset(self.absent),
@@ -58,7 +58,7 @@ class Cache:
             now=datetime.now(UTC),
         )
 
-    def is_newer(self, key: Key, raw: Object) -> bool:
+    def is_newer(self, key: ObjectKey, raw: Object) -> bool:
         """True unless this version or a later one is cached. Versions of one kind may be compared as numbers."""
         known = self.children.get(key)
         return known is None or int(raw["metadata"]["resourceVersion"]) > int(known.metadata.resource_version)
@@ -66,7 +66,7 @@ class Cache:
     def record(self, kind: Kind, raw: Object, *, partial: bool = False) -> None:
         """Caches the object unless it is outdated or deleted. `partial` is True if only its metadata was read."""
         meta = raw["metadata"]
-        key = Key(kind, meta.get("namespace", ""), meta["name"])
+        key = ObjectKey(kind, meta.get("namespace", ""), meta["name"])
         known = self.children.get(key)
         self.unread.discard(key)
         if meta.get("uid") in self._deleted:
@@ -79,13 +79,13 @@ class Cache:
             self.children[key] = child
             self.changed.set()
 
-    def record_absent(self, key: Key) -> None:
+    def record_absent(self, key: ObjectKey) -> None:
         self.unread.discard(key)
         self.absent.add(key)
         if self.children.pop(key, None) is not None:
             self.changed.set()
 
-    def record_deleted(self, key: Key, uid: str) -> None:
+    def record_deleted(self, key: ObjectKey, uid: str) -> None:
         """Forgets the object with this uid for good, so that a late event does not bring it back."""
         self._deleted.add(uid)
         known = self.children.get(key)

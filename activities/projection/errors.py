@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from activities.clients.errors import Failure
+from activities.clients.errors import StepError
 
 
-class Moved(Exception):
+class StepObsolete(Exception):
     """The step's writes are obsolete: the order is gone, re-created, being deleted, paused or no longer allowed."""
 
 
-class StepExpired(Failure):
+class StepExpired(StepError):
     """The step's own deadline has passed; the next attempt may already be running, so nothing more is written."""
 
 
-class ChangedBack(Failure):
+class ChangedBack(StepError):
     """A policy or another controller reverts the step's write at once, so repeating it would never end."""

@@ -9,10 +9,10 @@ from typing import NamedTuple
 
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster, Object
-from activities.clients.kube.neighbours import list_beside_planes
+from activities.clients.kube.other_planes import list_beside_planes
 from activities.projection.cache import Cache
 from workflows.api.kinds import SECRET, Kind
-from workflows.reconcile.observed import Key
+from workflows.reconcile.observed import ObjectKey
 
 _log = logging.getLogger(__name__)
 
@@ -20,7 +20,7 @@ Elsewhere = Mapping[Kind | tuple[Kind, str], Cluster]
 """The clusters of objects that are not on the management cluster: by kind, or by kind and name."""
 
 
-class Scope(NamedTuple):
+class WatchScope(NamedTuple):
     """What one watch covers: a kind in one namespace of one cluster."""
 
     cluster: Cluster
@@ -47,19 +47,19 @@ class Reader:
     ) -> None:
         self.management = management
         self.cache = cache
-        self.since: dict[Scope, str] = {}
-        self.secrets_since: dict[Key, str] = {}
+        self.since: dict[WatchScope, str] = {}
+        self.secrets_since: dict[ObjectKey, str] = {}
         self._elsewhere = elsewhere
         self._labels = labels
         self._may_lack = may_lack
 
-    def cluster_of(self, key: Key) -> Cluster:
+    def cluster_of(self, key: ObjectKey) -> Cluster:
         return self._elsewhere.get((key.kind, key.name)) or self._elsewhere.get(key.kind, self.management)
 
-    def scope_of(self, key: Key) -> Scope:
-        return Scope(self.cluster_of(key), key.kind, key.namespace)
+    def scope_of(self, key: ObjectKey) -> WatchScope:
+        return WatchScope(self.cluster_of(key), key.kind, key.namespace)
 
-    async def get(self, key: Key) -> None:
+    async def get(self, key: ObjectKey) -> None:
         cluster = self.cluster_of(key)
         if key.kind == SECRET:
             self.secrets_since[key] = cluster.watches.position(SECRET, key.namespace)
@@ -70,7 +70,7 @@ class Reader:
             else:
                 self.cache.record(key.kind, raw)
 
-    async def get_beside_planes(self, key: Key) -> None:
+    async def get_beside_planes(self, key: ObjectKey) -> None:
         """Reads the object, and those of the same name in the namespaces of the other planes."""
         found = await list_beside_planes(self.management, key.kind, key.namespace, name=key.name)
         if not any(raw["metadata"]["namespace"] == key.namespace for raw in found):
@@ -78,7 +78,7 @@ class Reader:
         for raw in found:
             self.cache.record(key.kind, raw)
 
-    async def list(self, key: Key, *, any_owner: bool = False, contents: bool = False) -> None:
+    async def list(self, key: ObjectKey, *, any_owner: bool = False, contents: bool = False) -> None:
         """Reads the order's objects of the key's kind into the cache, or only one if the key has a name.
 
         Unlike `get`, it also records a resource version from which a watch can start.
@@ -95,12 +95,12 @@ class Reader:
             for item in listed["items"]:
                 self.cache.record(key.kind, item, partial=partial)
 
-    def written(self, key: Key, response: Object) -> None:
+    def written(self, key: ObjectKey, response: Object) -> None:
         """Records a write's response."""
         self._note_version(key, response)
         self.cache.record(key.kind, response)
 
-    def _note_version(self, key: Key, response: Object) -> None:
+    def _note_version(self, key: ObjectKey, response: Object) -> None:
         scope = self.scope_of(key)
         version = response["metadata"]["resourceVersion"]
         self.since[scope] = min(self.since.get(scope, version), version, key=int)

@@ -15,11 +15,11 @@ from functools import partial
 from activities.clients import slots
 from activities.clients.errors import ClusterError
 from activities.clients.kube.watches import Event
-from activities.projection.reader import Reader, Scope
+from activities.projection.reader import Reader, WatchScope
 from workflows.api.kinds import LEASE, SECRET
 from workflows.reconcile.concurrency import side_by_side
-from workflows.reconcile.observed import Key
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.observed import ObjectKey
+from workflows.reconcile.ownership import OwnershipMarks
 
 _log = logging.getLogger(__name__)
 
@@ -27,15 +27,15 @@ _log = logging.getLogger(__name__)
 class Subscriptions:
     """Subscribes one step to the events of its children, and records them in its cache."""
 
-    def __init__(self, reader: Reader, marks: Marks, plane_namespace: str) -> None:
+    def __init__(self, reader: Reader, marks: OwnershipMarks, plane_namespace: str) -> None:
         self._reader = reader
         self._cache = reader.cache
         self._marks = marks
         self._plane_namespace = plane_namespace
-        self._by_name: set[Key] = set()
-        self._secrets: set[Key] = set()
-        self._changed_secrets: set[Key] = set()
-        self._open: dict[Scope | Key, Callable[[], None]] = {}
+        self._by_name: set[ObjectKey] = set()
+        self._secrets: set[ObjectKey] = set()
+        self._changed_secrets: set[ObjectKey] = set()
+        self._open: dict[WatchScope | ObjectKey, Callable[[], None]] = {}
 
     def close(self) -> None:
         for unsubscribe in self._open.values():
@@ -50,12 +50,12 @@ class Subscriptions:
         watched = sorted({scope.kind.group for scope in self._open if scope.kind.group})
         return f"{', '.join(watched) or 'Secrets'} for {self._plane_namespace}"
 
-    def follow(self, key: Key) -> None:
+    def follow(self, key: ObjectKey) -> None:
         """Subscribes to objects that were just listed. A named object need not carry the order's labels."""
         self._by_name.add(key)
         self._subscribe(self._reader.scope_of(key))
 
-    def follow_secret(self, key: Key) -> None:
+    def follow_secret(self, key: ObjectKey) -> None:
         self._secrets.add(key)
 
     async def change(self, until: float) -> bool:
@@ -74,21 +74,21 @@ class Subscriptions:
             await _optional(self._reader.get(self._changed_secrets.pop()), max(until - time.monotonic(), 1))
         return True
 
-    async def _subscribe_to_children(self, scope: Scope) -> None:
+    async def _subscribe_to_children(self, scope: WatchScope) -> None:
         if scope not in self._reader.since:  # they were read by name, which returns no recent version
             keys = [key for key in self._cache.children if self._reader.scope_of(key) == scope]
             await side_by_side(*map(self._reader.list, keys))
         self._subscribe(scope)
 
-    def _subscribe(self, scope: Scope) -> None:
+    def _subscribe(self, scope: WatchScope) -> None:
         since = self._reader.since.get(scope)
         if since and scope not in self._open:
             listener = partial(self._on_event, scope)
             self._open[scope] = scope.cluster.watches.subscribe(scope.kind, scope.namespace, since, listener)
 
-    def _on_event(self, scope: Scope, event: Event) -> None:
+    def _on_event(self, scope: WatchScope, event: Event) -> None:
         meta = event["object"]["metadata"]
-        key = Key(scope.kind, scope.namespace, meta["name"])
+        key = ObjectKey(scope.kind, scope.namespace, meta["name"])
         known = self._cache.children.get(key)
         labelled = self._marks.labels.items() <= (meta.get("labels") or {}).items()
         was_ours = known is not None and self._marks.own(known.metadata)
@@ -101,7 +101,7 @@ class Subscriptions:
         else:
             self._cache.record(key.kind, event["object"], partial=key.kind == SECRET)
 
-    async def _subscribe_to_secret(self, key: Key) -> None:
+    async def _subscribe_to_secret(self, key: ObjectKey) -> None:
         def on_event(event: Event) -> None:
             if event["object"]["metadata"]["name"] == key.name and self._cache.is_newer(key, event["object"]):
                 self._changed_secrets.add(key)

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from workflows.children.declared import Children
+from workflows.children.declared import ChildDeclaration
 from workflows.reconcile.decision import Write
-from workflows.reconcile.observed import Seen
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.observed import Observed
+from workflows.reconcile.ownership import OwnershipMarks
 
 
 @dataclass
-class Retries:
+class ControllerRetries:
     """Collects, for the result of one activity, whether a controller is failing on a child.
 
     going_on  a child is failing, and the order has its controller try again about once a minute
@@ -23,16 +23,18 @@ class Retries:
     due: bool = False
 
 
-class Waker:
+class ControllerWaker:
     """Finds the order's children whose failing controller is to be woken. `removing` is True for a deleted order."""
 
-    def __init__(self, declared: Iterable[Children], marks: Marks, retries: Retries, *, removing: bool) -> None:
+    def __init__(
+        self, declared: Iterable[ChildDeclaration], marks: OwnershipMarks, retries: ControllerRetries, *, removing: bool
+    ) -> None:
         self._controllers = {children.resource: children.controller for children in declared}
         self._marks = marks
         self._removing = removing
         self.retries = retries
 
-    def examine(self, seen: Seen) -> tuple[Write, ...]:
+    def examine(self, seen: Observed) -> tuple[Write, ...]:
         """Records whether a child is failing, and returns the wake-ups that are due."""
         writes: list[Write] = []
         for child in seen.children.values():

@@ -11,8 +11,8 @@ from typing import Any
 from temporalio import activity
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
-from activities.clients.errors import ClusterError, Failure, OpenBaoError, Outage, Overloaded
-from activities.projection.errors import ChangedBack, Moved, StepExpired
+from activities.clients.errors import ClusterError, ClusterOutage, OpenBaoError, Overloaded, StepError
+from activities.projection.errors import ChangedBack, StepExpired, StepObsolete
 from workflows.reconcile.payloads import MOVED, OPENBAO, RETRY
 
 _log = logging.getLogger(__name__)
@@ -20,10 +20,10 @@ _log = logging.getLogger(__name__)
 
 @contextmanager
 def with_status(**fields: Any) -> Iterator[None]:
-    """Attaches status fields to a `Failure` raised in the block, so that the order reports them with the error."""
+    """Attaches status fields to a `StepError` raised in the block, so that the order reports them with the error."""
     try:
         yield
-    except Failure as error:
+    except StepError as error:
         error.known = {**error.known, **fields}
         raise
 
@@ -65,7 +65,7 @@ def at_boundary() -> Iterator[None]:
     """
     try:
         yield
-    except Moved as error:
+    except StepObsolete as error:
         raise ApplicationError(
             str(error), type=MOVED, non_retryable=True, category=ApplicationErrorCategory.BENIGN
         ) from None
@@ -78,11 +78,11 @@ def at_boundary() -> Iterator[None]:
         raise ApplicationError(str(error), *_details(error), type=error.reason, next_retry_delay=delay) from None
     except ClusterError as error:
         # Quick retries do not help in an outage. The workflow tries again after its pause.
-        final = isinstance(error, Outage) or not error.transient
+        final = isinstance(error, ClusterOutage) or not error.transient
         raise ApplicationError(str(error), *_details(error), type=error.reason, non_retryable=final) from None
     except OpenBaoError as error:
         raise ApplicationError(str(error), *_details(error), type=OPENBAO, non_retryable=not error.transient) from None
 
 
-def _details(error: Failure) -> tuple[dict[str, Any], ...]:
+def _details(error: StepError) -> tuple[dict[str, Any], ...]:
     return (dict(error.known),) if error.known else ()

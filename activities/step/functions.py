@@ -17,24 +17,24 @@ from typing import Any, overload
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from workflows.api.lockout import Lockout
-from workflows.children.controller import Controller
-from workflows.children.progress import Progress
-from workflows.children.removal import Removing
+from workflows.children.controller import ControllerPolicy
+from workflows.children.progress import LockoutProgress
+from workflows.children.removal import RemovalDecision
 from workflows.declaration.inspection import Inspector
-from workflows.declaration.steps import Cutoff, Rotation, Stage, Step
+from workflows.declaration.steps import AccessCutoff, Rotation, Stage, Step
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.inspecting import Inspected, Inspecting
+from workflows.reconcile.inspection_payloads import InspectionInput, InspectionResult
 
 StepFunction = Callable[[StepContext], Awaitable[Decision]]
-InspectorFunction = Callable[[StepContext, Inspecting], Awaitable[Inspected]]
-StageFunction = Callable[[StepContext], Awaitable[Removing]]
+InspectorFunction = Callable[[StepContext, InspectionInput], Awaitable[InspectionResult]]
+StageFunction = Callable[[StepContext], Awaitable[RemovalDecision]]
 RotationFunction = Callable[[StepContext, int], Awaitable[None]]
 """Requests the credential that follows this generation."""
-CutoffFunction = Callable[[StepContext, Lockout], Awaitable[Progress]]
+CutoffFunction = Callable[[StepContext, Lockout], Awaitable[LockoutProgress]]
 ControllerFunction = Callable[[StepContext, Projection], Awaitable[None]]
 """Reads what a controller's policy needs for a removal, beyond the order's own children."""
 
-_Declaration = Step | Inspector | Stage | Rotation | Cutoff | Controller
+_Declaration = Step | Inspector | Stage | Rotation | AccessCutoff | ControllerPolicy
 _MARK = "_implements"
 
 
@@ -47,9 +47,9 @@ def implements(declaration: Stage) -> Callable[[StageFunction], StageFunction]: 
 @overload
 def implements(declaration: Rotation) -> Callable[[RotationFunction], RotationFunction]: ...
 @overload
-def implements(declaration: Cutoff) -> Callable[[CutoffFunction], CutoffFunction]: ...
+def implements(declaration: AccessCutoff) -> Callable[[CutoffFunction], CutoffFunction]: ...
 @overload
-def implements(declaration: Controller) -> Callable[[ControllerFunction], ControllerFunction]: ...
+def implements(declaration: ControllerPolicy) -> Callable[[ControllerFunction], ControllerFunction]: ...
 def implements(declaration: _Declaration) -> Callable[[Any], Any]:
     def mark(function: Any) -> Any:
         setattr(function, _MARK, declaration)
@@ -58,7 +58,7 @@ def implements(declaration: _Declaration) -> Callable[[Any], Any]:
     return mark
 
 
-class Functions:
+class StepFunctions:
     """Collects the `@implements` functions of these modules. `functions[declaration]` returns the function."""
 
     def __init__(self, *modules: ModuleType) -> None:
@@ -88,8 +88,8 @@ class Functions:
     @overload
     def __getitem__(self, declaration: Rotation) -> RotationFunction: ...
     @overload
-    def __getitem__(self, declaration: Cutoff) -> CutoffFunction: ...
+    def __getitem__(self, declaration: AccessCutoff) -> CutoffFunction: ...
     @overload
-    def __getitem__(self, declaration: Controller) -> ControllerFunction: ...
+    def __getitem__(self, declaration: ControllerPolicy) -> ControllerFunction: ...
     def __getitem__(self, declaration: _Declaration) -> Any:
         return self._functions[declaration]

@@ -13,7 +13,7 @@ from opentelemetry import metrics
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
 from activities.clients.metrics import BUCKETS
-from activities.projection.errors import Moved
+from activities.projection.errors import StepObsolete
 from workflows.declaration.steps import ConditionType
 
 _meter = metrics.get_meter("c5c3.steps")
@@ -50,4 +50,4 @@ def observe(metric: str, seconds: float) -> None:
 def _is_expected(error: Exception) -> bool:
     """True if the error is not to be counted: the order has changed meanwhile, or the error is marked benign."""
     benign = isinstance(error, ApplicationError) and error.category is ApplicationErrorCategory.BENIGN
-    return benign or isinstance(error, Moved)
+    return benign or isinstance(error, StepObsolete)

@@ -9,7 +9,7 @@ from workflows.reconcile.verdict import REFRESH_SECONDS
 
 
 @dataclass(frozen=True, kw_only=True)
-class Options:
+class StepOptions:
     """The settings that steps read. `worker.settings` has their variables.
 
     backup                credentials are copied to OpenBao before they are delivered

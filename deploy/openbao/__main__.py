@@ -20,7 +20,7 @@ import argparse
 import sys
 from collections.abc import Sequence
 
-from activities.clients import saved
+from activities.clients import text_files
 from deploy.openbao import connecting
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Reviewer
 from deploy.openbao.kubernetes import Cluster, tenant
@@ -144,7 +144,7 @@ def _reviewer(options: argparse.Namespace) -> Reviewer:
         raise BootstrapError("--kubernetes-ca and --reviewer-token-file must be specified together")
     if not options.kubernetes_ca:
         return Reviewer(options.kubernetes_host)
-    ca = connecting.read(options.kubernetes_ca, lambda content: saved.pem(content).decode())
+    ca = connecting.read(options.kubernetes_ca, lambda content: text_files.pem(content).decode())
     return Reviewer(
         options.kubernetes_host, ca, connecting.read_token(options.reviewer_token_file, "--reviewer-token-file")
     )

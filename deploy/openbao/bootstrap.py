@@ -17,7 +17,7 @@ from requests.adapters import HTTPAdapter
 from activities.clients.openbao.consistency import read_own_writes
 from deploy.openbao import layout
 from workflows.api.tenant_store import TENANT
-from workflows.delivery.database_connections import Tenant
+from workflows.delivery.database_connections import DatabaseTenant
 
 
 class BootstrapError(Exception):
@@ -132,7 +132,7 @@ class Bootstrap:
         if self._read(f"sys/policies/acl/{TENANT}").get("policy") != texts[TENANT]:
             self._attach(layout.BACKUP_DELETION, TENANT)
 
-    def database_tenant(self, tenant: Tenant, password: str) -> None:
+    def database_tenant(self, tenant: DatabaseTenant, password: str) -> None:
         """The connections of a plane's database, and Keystone's role. Roles that they allow stay allowed."""
         for name, body in tenant.connections(password).items():
             path = f"{layout.DATABASE}/config/{name}"

@@ -11,7 +11,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from activities.clients import saved
+from activities.clients import text_files
 from activities.clients.keyfile import nameless
 from deploy.openbao.bootstrap import BootstrapError, Connection
 from deploy.openbao.kubernetes import Cluster
@@ -65,13 +65,15 @@ def read_token(file: str, option: str) -> str:
     if file != "-" and "/" not in file and not os.path.exists(file):
         # The value is not repeated, because it may be the token itself.
         raise BootstrapError(f"the file in {option} does not exist. Pass the name of a file, not the token itself")
-    return read(file, saved.token)
+    return read(file, text_files.token)
 
 
 def read(file: str, parse: Callable[[bytes], str]) -> str:
     try:
-        return parse(saved.read_stream(sys.stdin.buffer, "standard input") if file == "-" else saved.read(file))
-    except saved.Unreadable as error:
+        return parse(
+            text_files.read_stream(sys.stdin.buffer, "standard input") if file == "-" else text_files.read(file)
+        )
+    except text_files.UnreadableContent as error:
         raise BootstrapError(f"{'standard input' if file == '-' else file} {error}") from None
     except OSError as error:
         raise BootstrapError(f"{error.filename} cannot be read: {error.strerror}") from None

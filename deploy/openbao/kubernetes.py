@@ -17,7 +17,7 @@ from typing import Any
 
 from deploy.openbao.bootstrap import BootstrapError
 from workflows.api.controlplane import ControlPlane
-from workflows.delivery.database_connections import Tenant, ca_secret_name, managed_database, tenant_of
+from workflows.delivery.database_connections import DatabaseTenant, ca_secret_name, managed_database, tenant_of
 
 Object = dict[str, Any]
 _SECONDS = 60
@@ -82,7 +82,7 @@ def _local_port(kubectl: subprocess.Popen[str]) -> int:
 
 def tenant(
     cluster: Cluster, namespace: str, name: str, address: str | None, server_addresses: Sequence[str] = ()
-) -> tuple[Tenant, str]:
+) -> tuple[DatabaseTenant, str]:
     """The database of a plane and its root password. The addresses override the MariaDB's Service and pods."""
     plane = ControlPlane.model_validate(cluster.get("controlplanes.c5c3.io", namespace, name))
     database = managed_database(plane)

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from workflows.api.tenant_store import TENANT
-from workflows.delivery.database_connections import Tenant
+from workflows.delivery.database_connections import DatabaseTenant
 
 POLICIES = Path(__file__).parent / "policies"
 # Placeholder in policies for the accessor that OpenBao generates for the kubernetes/management mount.
@@ -97,7 +97,7 @@ def policy_texts(accessor: str) -> dict[str, str]:
     return {file.stem: file.read_text().replace(ACCESSOR, accessor) for file in sorted(POLICIES.glob("*.hcl"))}
 
 
-def keystone_role(tenant: Tenant) -> dict[str, Any]:
+def keystone_role(tenant: DatabaseTenant) -> dict[str, Any]:
     """Returns Keystone's role on the plane's connection. `_` is escaped because it is a wildcard in grants."""
     grant = f"GRANT ALL PRIVILEGES ON `{tenant.schema.replace('_', chr(92) + '_')}`.* TO '{{{{name}}}}'@'%';"
     return {

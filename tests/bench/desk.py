@@ -202,7 +202,7 @@ class Desk:
     ) -> Object:
         """Probes, creates the managed child and returns it once it is Available."""
         seen = await self.wrote(probe, labels, sights, _answered)
-        if korc.read_probe(child_of(probe["kind"], seen)) is not korc.Probe.ABSENT:
+        if korc.read_probe(child_of(probe["kind"], seen)) is not korc.ImportResult.ABSENT:
             raise Unexpected(f"what {probe['metadata']['name']} asks for exists already")
         meta = seen["metadata"]
         async with self._writing:
@@ -318,7 +318,7 @@ def parsed(found: Object) -> Child:
 
 
 def _answered(probe: Object) -> bool:
-    return korc.read_probe(parsed(probe)) is not korc.Probe.PENDING
+    return korc.read_probe(parsed(probe)) is not korc.ImportResult.PENDING
 
 
 def available(child: Object) -> bool:

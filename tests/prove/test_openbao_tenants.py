@@ -19,7 +19,7 @@ from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao
 from deploy.openbao.bootstrap import Bootstrap, Connection
 from deploy.openbao.layout import MANAGEMENT
-from workflows.delivery.database_connections import Tenant
+from workflows.delivery.database_connections import DatabaseTenant
 
 PARTS = ("openbao", "mariadb")
 
@@ -75,7 +75,7 @@ async def bank() -> AsyncIterator[Bank]:
                 accounts.append({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": meta})
         await kube.apply(here, "management", accounts)
         for namespace in (made.plane, made.neighbour):
-            tenant = Tenant(
+            tenant = DatabaseTenant(
                 namespace, namespace, f"127.0.0.1:{here.ports['mariadb']}", f"{namespace.replace('-', '_')}"
             )
             password = mariadb.root_password(here)

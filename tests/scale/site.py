@@ -35,7 +35,7 @@ from tests.support.kinds import KINDS
 from workflows.api.kinds import CONTROL_PLANE, MARIADB, SECRET_STORE, Kind
 from workflows.api.openbao import CLIENT, ENGINE
 from workflows.api.tenant_store import tenant_store
-from workflows.delivery.database_connections import Tenant
+from workflows.delivery.database_connections import DatabaseTenant
 from workflows.mariadbdatabase import users
 from workflows.mariadbdatabase.manifests import credentials_name
 from workflows.reconcile.order import OrderRef
@@ -222,7 +222,7 @@ class Site:
         await set_ready(self.admin, MARIADB, namespace, planes.MARIADB)
         good = {each: (each, "") for each in ("AdminCredentialReady", "DBCredentialsReady")}
         await planes.set_conditions(here, "ControlPlane", namespace, "cp", good)
-        database = Tenant(namespace, namespace, f"127.0.0.1:{here.ports['mariadb']}")
+        database = DatabaseTenant(namespace, namespace, f"127.0.0.1:{here.ports['mariadb']}")
         await asyncio.to_thread(
             Bootstrap(openbao.connection(here)).database_tenant, database, mariadb.root_password(here)
         )

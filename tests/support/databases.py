@@ -36,7 +36,7 @@ from workflows.api.openbao import CLIENT, CLIENT_KEYS
 from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen, StepInput
+from workflows.reconcile.payloads import ObservedOrder, StepInput
 
 
 class Ordering:
@@ -146,7 +146,7 @@ class Ordering:
         """Builds the step input without calling `admit`, which might do the work itself."""
         live = await self.live(ref)
         plane = await run(self.world.orders.examine, ref)
-        order = OrderSeen(
+        order = ObservedOrder(
             uid=live["metadata"]["uid"], generation=live["metadata"]["generation"],
             resource_version=live["metadata"]["resourceVersion"], plane_key=f"{self.world.plane_ns}/cp",
             finalized=True, spec=live["spec"], status=live.get("status") or {},

@@ -8,14 +8,14 @@ from typing import Any
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
 from activities.registry import FUNCTIONS
-from activities.step.options import Options
+from activities.step.options import StepOptions
 from activities.step.runner import StepRunner
-from workflows.reconcile.payloads import Remains, RotationRequest, StepInput
+from workflows.reconcile.payloads import RemovalOutcome, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY, with_planes
 
 _Step = Callable[[StepInput], Coroutine[Any, Any, Outcome]]
-_Removal = Callable[[StepInput], Coroutine[Any, Any, Remains]]
+_Removal = Callable[[StepInput], Coroutine[Any, Any, RemovalOutcome]]
 
 
 class Runner(StepRunner):
@@ -33,7 +33,7 @@ class Runner(StepRunner):
     def __init__(self, clusters: Clusters, openbao: OpenBao | None = None, planes: str = "", **options: Any) -> None:
         """`planes` is the namespace whose planes are served."""
         registry = with_planes([planes]) if planes else REGISTRY
-        super().__init__(clusters, openbao or OpenBao(), registry, FUNCTIONS, Options(**options))
+        super().__init__(clusters, openbao or OpenBao(), registry, FUNCTIONS, StepOptions(**options))
         vars(self).update(self.activities)
 
     def __getstate__(self) -> dict[str, Any]:

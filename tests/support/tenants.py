@@ -25,7 +25,7 @@ from tests.support.world import TARGET, World, run
 from workflows.api import kinds
 from workflows.api.kinds import SECRET, Kind
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import Remains, RotationRequest
+from workflows.reconcile.payloads import RemovalOutcome, RotationRequest
 from workflows.reconcile.verdict import Verdict
 from workflows.registry import REGISTRY
 
@@ -231,7 +231,7 @@ class Order:
         request = RotationRequest(inputs=await self.world.inputs(self.ref), generation=generation)
         await run(self.world.steps.activities[self.kind.rotation.activity], request)
 
-    async def tear_down(self) -> Remains:
+    async def tear_down(self) -> RemovalOutcome:
         """Runs the activities of one reconciliation of a deleted order."""
         return await self.world.torn_down(self.ref)
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from activities.clients.kube.cluster import Object
 from watcher import changes
 from watcher.index.dependencies import Dependency, Place
-from watcher.index.orders import Index
+from watcher.index.orders import OrderIndex
 from workflows.api.controlplane import ControlPlane, without_consents
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -22,18 +22,18 @@ from workflows.api.openbao import CLIENT
 from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE
 from workflows.children.controller import Keeps
 from workflows.declaration.kind import Registry
-from workflows.declaration.plane import Awaited
+from workflows.declaration.plane import AwaitedDependency
 from workflows.reconcile.naming import order_named
 from workflows.reconcile.order import OrderRef, finalizer
 
 Mapper = Callable[[str, Object], Iterable[OrderRef]]
 """A function that takes a cluster name and an object, and returns the orders that the object refers to."""
 
-Lookup = Callable[[str, Object, Index], Iterable[OrderRef]]
+Lookup = Callable[[str, Object, OrderIndex], Iterable[OrderRef]]
 """Like `Mapper`, but finds the indexed orders that depend on an object without being named by it."""
 
 
-Near = Callable[[OrderRef, Place, Index], bool]
+Near = Callable[[OrderRef, Place, OrderIndex], bool]
 """A function that returns True if an order can have children in a given cluster and namespace."""
 
 
@@ -45,7 +45,7 @@ def never(_: object) -> bool:
     return False
 
 
-def beside_plane_or_order(ref: OrderRef, place: Place, index: Index) -> bool:
+def beside_plane_or_order(ref: OrderRef, place: Place, index: OrderIndex) -> bool:
     """True if the order can have children in this place: its own namespace, or its ControlPlane's.
 
     True everywhere for an unknown order, so that the children of a deleted order are noticed.
@@ -54,7 +54,7 @@ def beside_plane_or_order(ref: OrderRef, place: Place, index: Index) -> bool:
     return plane is None or place in (("", plane[0]), (ref.cluster, ref.namespace))
 
 
-def beside_keystone(_: OrderRef, place: Place, index: Index) -> bool:
+def beside_keystone(_: OrderRef, place: Place, index: OrderIndex) -> bool:
     """True in a namespace in which a ControlPlane has its Keystone. The Databases of orders are there."""
     return index.dependencies.has_keystone(*place)
 
@@ -172,16 +172,16 @@ def by_owner(kind: Kind) -> Mapper:
     return orders
 
 
-def by_plane(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
+def by_plane(_: str, body: Object, index: OrderIndex) -> Iterable[OrderRef]:
     """Maps a ControlPlane to every order that names it, on any cluster."""
     return index.of_plane((_namespace(body), body["metadata"]["name"]))
 
 
-def by_awaited_store(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
+def by_awaited_store(_: str, body: Object, index: OrderIndex) -> Iterable[OrderRef]:
     """Maps a secret store that is Ready to the orders that wait for it."""
     if not changes.delivered(body):
         return
-    for ref in index.orders_waiting_for(Awaited.STORE):
+    for ref in index.orders_waiting_for(AwaitedDependency.STORE):
         plane = index.plane(ref)
         views = index.planes.get(plane) if plane else None
         if views is None or views.plane.store_ref["name"] != body["metadata"]["name"]:
@@ -190,20 +190,20 @@ def by_awaited_store(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
             yield ref
 
 
-def by_awaited_certificate(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
+def by_awaited_certificate(cluster: str, body: Object, index: OrderIndex) -> Iterable[OrderRef]:
     """Maps the Secret with a ControlPlane's OpenBao client certificate to the orders that are waiting for it."""
     if cluster or body["metadata"]["name"] != CLIENT:
         return ()
-    waiting = index.orders_waiting_for(Awaited.CLIENT_CERTIFICATE)
+    waiting = index.orders_waiting_for(AwaitedDependency.CLIENT_CERTIFICATE)
     return (ref for ref in waiting if _plane_namespace(ref, index) == _namespace(body))
 
 
-def _plane_namespace(ref: OrderRef, index: Index) -> str | None:
+def _plane_namespace(ref: OrderRef, index: OrderIndex) -> str | None:
     plane = index.plane(ref)
     return plane[0] if plane else None
 
 
-def by_deleted_id(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
+def by_deleted_id(_: str, body: Object, index: OrderIndex) -> Iterable[OrderRef]:
     """Maps a K-ORC object that is being deleted to the orders whose status names its Keystone id.
 
     A KeystoneService names the other services of its type, and its status is outdated once one of them is gone.
@@ -219,7 +219,7 @@ def has_consumer_name(name: str) -> bool:
 def by_reference(kind: Kind) -> Lookup:
     """Maps an object to the orders of all ControlPlanes that name it in their spec."""
 
-    def orders(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
+    def orders(cluster: str, body: Object, index: OrderIndex) -> Iterable[OrderRef]:
         return index.built_from((kind, cluster, _namespace(body), body["metadata"]["name"]))
 
     return orders
@@ -233,7 +233,7 @@ def by_store(kind: Kind) -> Lookup:
     """
     named = by_reference(kind)
 
-    def orders(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
+    def orders(cluster: str, body: Object, index: OrderIndex) -> Iterable[OrderRef]:
         yield from named(cluster, body, index)
         if kind != SECRET_STORE or changes.not_deleted(body):
             return
@@ -278,7 +278,7 @@ def nested_secrets(followed: Dependency, body: Object, registry: Registry) -> fr
     return frozenset((SECRET, cluster, namespace, name) for read in readers for name in read(body.get("spec") or {}))
 
 
-def by_nested_secret(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
+def by_nested_secret(cluster: str, body: Object, index: OrderIndex) -> Iterable[OrderRef]:
     """Maps a Secret that a server's spec names to the orders that use that server."""
     for followed in index.dependencies.servers_that_use((SECRET, cluster, _namespace(body), body["metadata"]["name"])):
         for ref in index.built_from(followed):
@@ -294,7 +294,7 @@ def by_secret_name(delivering: Sequence[str]) -> Lookup:
     Secret. `delivering` has the kinds of order that deliver a Secret.
     """
 
-    def orders(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
+    def orders(cluster: str, body: Object, index: OrderIndex) -> Iterable[OrderRef]:
         name = body["metadata"]["name"]
         if has_consumer_name(name):
             order_name = name.removesuffix(_CONSUMER)

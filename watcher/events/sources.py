@@ -13,10 +13,10 @@ from watcher.events.mapping import EventSource, Mapper
 from workflows.api import kinds
 from workflows.api.kinds import KORC_GROUP, Kind
 from workflows.children.controller import Keeps
-from workflows.children.declared import Beside, Children
+from workflows.children.declared import ChildDeclaration, ChildLocation
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.payloads import ObservedOrder
 
 _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]] = {
     kinds.KORC_USER: (changes.user, changes.healthy),
@@ -68,7 +68,7 @@ def _keeps(kind: OrderKind, ref: OrderRef, body: Object) -> Keeps | None:
     """
     if kind.identity.keeps is None:
         return None
-    declared = kind.identity.keeps(ref, OrderSeen(spec=body.get("spec") or {}, status=body.get("status") or {}))
+    declared = kind.identity.keeps(ref, ObservedOrder(spec=body.get("spec") or {}, status=body.get("status") or {}))
     marks = kind.marks(ref, "")
     prefix = marks.prefix
     others = tuple(name for _, name in marks.also)
@@ -81,12 +81,12 @@ def _children(registry: Registry, resource: Kind) -> EventSource:
         (changes.child, changes.healthy) if resource.group == KORC_GROUP else (changes.ready_child, changes.delivered)
     )
     facts, healthy = _SPECIAL.get(resource, default)
-    beside_keystone = any(children.beside is Beside.KEYSTONE for _, children in declared)
+    beside_keystone = any(children.beside is ChildLocation.KEYSTONE for _, children in declared)
     places = {
-        mapping.beside_keystone if children.beside is Beside.KEYSTONE else mapping.beside_plane_or_order
+        mapping.beside_keystone if children.beside is ChildLocation.KEYSTONE else mapping.beside_plane_or_order
         for _, children in declared
     }
-    beside_remote_order = any(kind.on_targets and children.beside is Beside.ORDER for kind, children in declared)
+    beside_remote_order = any(kind.on_targets and children.beside is ChildLocation.ORDER for kind, children in declared)
     source = EventSource(
         resource,
         facts,
@@ -109,14 +109,14 @@ def _children(registry: Registry, resource: Kind) -> EventSource:
     )
 
 
-def _mappings(kind: OrderKind, children: Children) -> Iterator[Mapper]:
+def _mappings(kind: OrderKind, children: ChildDeclaration) -> Iterator[Mapper]:
     """Yields the mappings from these children to their order.
 
     Every child is mapped by its labels. A child in the order's own namespace is also mapped by its owner reference.
     """
     # Tenants can write any label on a target cluster, so labels are trusted there only in Keystone's namespace.
     labels = mapping.by_labels(kind.resource, at_home=not kind.on_targets)
-    yield labels if children.beside is Beside.KEYSTONE else mapping.on_management(labels)
-    if children.beside is Beside.ORDER:
+    yield labels if children.beside is ChildLocation.KEYSTONE else mapping.on_management(labels)
+    if children.beside is ChildLocation.ORDER:
         owner = mapping.by_owner(kind.resource)
         yield owner if kind.on_targets else mapping.on_management(owner)

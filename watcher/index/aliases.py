@@ -17,7 +17,7 @@ _Order = tuple[str, str, str]
 """Kind, namespace and name, and uid."""
 
 
-class Names:
+class ClusterAliases:
     """Chooses one cluster name for each order of a target cluster that is registered under several names.
 
     If `edge` and the newer `edge-2` both list an order with the same uid, the order is served as one of `edge`.

@@ -2,7 +2,7 @@
 
 An order's view of its plane is the part that its reconciliation reads: pause, consent, gates, the entry of its own
 namespace, and the shared fields that its kind uses. The order is signalled if its view differs. A field that
-`ControlPlane` gains counts for every kind whose `PlaneUse` does not ignore it.
+`ControlPlane` gains counts for every kind whose `PlaneRequirements` does not ignore it.
 """
 
 from __future__ import annotations

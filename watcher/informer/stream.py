@@ -2,8 +2,8 @@
 
 A closed watch resumes at the last received version, after a backoff unless it was long-lived. A watch never starts
 without a version. The stream lists again if the version is too old (410, on the request or as an event), and when a
-watch has received nothing for `Pace.silence` seconds. An API server sends no bookmarks for a kind that has not changed
-since its start, so only a list distinguishes a quiet watch from a dead one.
+watch has received nothing for `StreamTimings.silence` seconds. An API server sends no bookmarks for a kind that has not
+changed since its start, so only a list distinguishes a quiet watch from a dead one.
 
 A deleted namespace on a target cluster cannot be watched. It counts as empty, and is polled in case it is recreated.
 """
@@ -23,14 +23,14 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.connection import SILENT
 from watcher import metrics
 from workflows.api.kinds import Kind
-from workflows.reconcile.pace import RECENT_SECONDS
+from workflows.reconcile.poll_intervals import RECENT_SECONDS
 from workflows.reconcile.times import doubled
 
 _log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
-class Pace:
+class StreamTimings:
     """A stream's time limits and backoff, in seconds.
 
     silence     a watch without data for this long is closed; bookmarks come every 60, readiness allows 90
@@ -86,7 +86,7 @@ class Stream:
         namespace: str | None = None,
         labels: dict[str, str] | None = None,
         metadata_only: bool = False,
-        pace: Pace | None = None,
+        pace: StreamTimings | None = None,
         on_recovery: Callable[[], None] = lambda: None,
         on_served: Callable[[bool], None] = lambda _: None,
     ) -> None:
@@ -99,7 +99,7 @@ class Stream:
         self._trouble = _Trouble()
         self.listener = listener
         self._selection: dict[str, Any] = {"labels": labels, "metadata_only": metadata_only}
-        self._pace = pace or Pace()
+        self._pace = pace or StreamTimings()
         self._on_recovery = on_recovery
         self._on_served = on_served
         self._version = ""

@@ -6,13 +6,13 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Sequence
 
-from watcher.index.orders import Index, Tenant
+from watcher.index.orders import OrderIndex, Tenant
 from workflows.reconcile.order import OrderRef
 
 _Line = OrderedDict[OrderRef, None]
 
 
-class Turns:
+class FairQueue:
     """A queue of orders in which tenants take turns.
 
     One tenant's orders leave in the sequence of their arrival, those that were added with `first` before the others.
@@ -64,9 +64,9 @@ class Backlog:
     filled     is set when orders are added
     """
 
-    def __init__(self, index: Index) -> None:
-        self.urgent = Turns()
-        self.converged = Turns()
+    def __init__(self, index: OrderIndex) -> None:
+        self.urgent = FairQueue()
+        self.converged = FairQueue()
         self.filled = asyncio.Event()
         self._index = index
 

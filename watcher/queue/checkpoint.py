@@ -18,7 +18,7 @@ from itertools import chain
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
-from watcher.index.orders import Index
+from watcher.index.orders import OrderIndex
 from watcher.queue.workqueue import WorkQueue
 from workflows.api.kinds import LEASE
 from workflows.reconcile.naming import CHECKPOINT_LEASE
@@ -42,7 +42,7 @@ class Checkpoint:
     release  identifies the product's version, and the settings that change what an order gets
     """
 
-    def __init__(self, cluster: Cluster, namespace: str, release: str, index: Index, queue: WorkQueue) -> None:
+    def __init__(self, cluster: Cluster, namespace: str, release: str, index: OrderIndex, queue: WorkQueue) -> None:
         self._cluster = cluster
         self._namespace = namespace
         self._release = release

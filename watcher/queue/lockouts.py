@@ -15,8 +15,8 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
 from activities.clients.kube.cluster import Object
-from watcher.index.orders import Index
-from watcher.queue.signals import NotAccepted, Signaller
+from watcher.index.orders import OrderIndex
+from watcher.queue.signals import Signaller, SignalNotAccepted
 from watcher.queue.workqueue import WorkQueue
 from workflows.api.lockout import Lockout
 from workflows.reconcile.gates import ACCESS_REVOKED
@@ -36,7 +36,7 @@ _Key = tuple[str, str]
 class LockoutListener:
     """Receives the events of the lockouts' Leases. `run` signals the workflow of each lockout when it is due."""
 
-    def __init__(self, signaller: Signaller, index: Index, queue: WorkQueue) -> None:
+    def __init__(self, signaller: Signaller, index: OrderIndex, queue: WorkQueue) -> None:
         self._signaller = signaller
         self._index = index
         self._queue = queue
@@ -122,7 +122,7 @@ class LockoutListener:
             self._queue.enqueue(ref for ref in here if not self._index.reports(ref, ACCESS_REVOKED))
         try:
             await self._signaller.signal_lockout(lockout)
-        except NotAccepted as error:
+        except SignalNotAccepted as error:
             _log.warning(
                 "the signal for the `revoke` request in Lease %s/%s was not accepted by Temporal and"
                 " will be retried: %s",

@@ -19,12 +19,12 @@ from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import Cluster
 from watcher import changes
 from watcher.index.dependencies import Plane
-from watcher.index.orders import Index
+from watcher.index.orders import OrderIndex
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import SECRET, SECRET_STORE, STORE_KINDS
-from workflows.api.openbao import CLIENT, Bao
-from workflows.declaration.plane import Awaited, Server
-from workflows.reconcile import pace
+from workflows.api.openbao import CLIENT, OpenBaoAddress
+from workflows.declaration.plane import AwaitedDependency, Server
+from workflows.reconcile import poll_intervals
 from workflows.reconcile.order import OrderRef
 
 PROBE_SECONDS = 30.0
@@ -47,20 +47,22 @@ class _Available(NamedTuple):
     trial_at: float = 0
 
 
-class Probes:
+class DependencyProbes:
     """Probes the awaited dependencies every `PROBE_SECONDS`. `clusters` has the connected clusters by name."""
 
     def __init__(
-        self, index: Index, clusters: Mapping[str, Cluster], enqueue: Callable[[Iterable[OrderRef]], None]
+        self, index: OrderIndex, clusters: Mapping[str, Cluster], enqueue: Callable[[Iterable[OrderRef]], None]
     ) -> None:
         self._index = index
         self._clusters = clusters
         self._enqueue = enqueue
         awaited = {dependency for kind in index.registry if kind.plane for dependency in kind.plane.awaits}
         self._probed = [
-            dependency for dependency in awaited if dependency is Awaited.OPENBAO or isinstance(dependency, Server)
+            dependency
+            for dependency in awaited
+            if dependency is AwaitedDependency.OPENBAO or isinstance(dependency, Server)
         ]
-        self._available: dict[tuple[Awaited | Server, Plane], _Available] = {}
+        self._available: dict[tuple[AwaitedDependency | Server, Plane], _Available] = {}
 
     async def run(self) -> None:
         while True:
@@ -69,7 +71,7 @@ class Probes:
 
     async def round(self) -> None:
         """Probes each awaited dependency once."""
-        waiting: dict[tuple[Awaited | Server, Plane], set[OrderRef]] = {}
+        waiting: dict[tuple[AwaitedDependency | Server, Plane], set[OrderRef]] = {}
         for dependency in self._probed:
             for ref in self._index.orders_waiting_for(dependency):
                 if plane := self._index.plane(ref):
@@ -77,7 +79,7 @@ class Probes:
         self._available = {key: available for key, available in self._available.items() if key in waiting}
         await asyncio.gather(*(self._probe(*key, frozenset(orders)) for key, orders in waiting.items()))
 
-    async def _probe(self, dependency: Awaited | Server, plane: Plane, orders: frozenset[OrderRef]) -> None:
+    async def _probe(self, dependency: AwaitedDependency | Server, plane: Plane, orders: frozenset[OrderRef]) -> None:
         before = self._available.pop((dependency, plane), None)
         try:
             if not await self._is_available(dependency, self._index.planes[plane].plane):
@@ -96,12 +98,12 @@ class Probes:
             return
         # The orders keep waiting although the dependency is available. They take turns in trying again.
         available = before._replace(orders=orders, age=before.age + PROBE_SECONDS)
-        if available.age - available.trial_at >= pace.error_interval(available.trial_at):
+        if available.age - available.trial_at >= poll_intervals.error_interval(available.trial_at):
             available = available._replace(trials=available.trials + 1, trial_at=available.age)
             self._enqueue([sorted(orders, key=lambda ref: ref.workflow_id)[available.trials % len(orders)]])
         self._available[dependency, plane] = available
 
-    async def _is_available(self, dependency: Awaited | Server, plane: ControlPlane) -> bool:
+    async def _is_available(self, dependency: AwaitedDependency | Server, plane: ControlPlane) -> bool:
         if not isinstance(dependency, Server):
             return await self._openbao(plane)
         cluster, namespace, name = dependency.location(plane)
@@ -128,7 +130,7 @@ def _unsealed(server: str, pair: Mapping[str, bytes]) -> bool:
     from activities.clients.openbao.connection import OpenBaoConnection, tls
 
     until = time.monotonic() + _REQUEST_SECONDS
-    connection = OpenBaoConnection(Bao(server=server), tls(pair), "no login", _REQUEST_SECONDS, until)
+    connection = OpenBaoConnection(OpenBaoAddress(server=server), tls(pair), "no login", _REQUEST_SECONDS, until)
     try:
         connection.ask("GET", "sys/health")
     except OpenBaoError as error:

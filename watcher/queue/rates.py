@@ -10,7 +10,7 @@ from workflows.reconcile.order import TURN_SECONDS
 
 
 @dataclass(frozen=True)
-class Rates:
+class RateLimits:
     """The work queue's limits. Times are in seconds.
 
     fold        minimum interval between two signals to an order

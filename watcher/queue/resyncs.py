@@ -19,8 +19,8 @@ from typing import NamedTuple
 
 from watcher import changes
 from watcher.index.dependencies import Plane
-from watcher.index.orders import Index
-from watcher.queue.signals import NotAccepted, Signaller
+from watcher.index.orders import OrderIndex
+from watcher.queue.signals import Signaller, SignalNotAccepted
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import find
@@ -49,7 +49,7 @@ class _Rejection(NamedTuple):
 class PeriodicResyncs:
     """Sends the signal `resync` to each Ready order once in `period` seconds. A period of zero turns that off."""
 
-    def __init__(self, signaller: Signaller, index: Index, period: int) -> None:
+    def __init__(self, signaller: Signaller, index: OrderIndex, period: int) -> None:
         self._signaller = signaller
         self._index = index
         self._period = period
@@ -84,7 +84,7 @@ class PeriodicResyncs:
             try:
                 if self._is_eligible(ref) and not self._is_admin_rejected(plane):
                     await self._resync(ref)
-            except NotAccepted as error:
+            except SignalNotAccepted as error:
                 if error.affects_all:
                     if not has_warned:
                         _log.warning("the periodic resyncs of ControlPlane %s/%s are delayed: %s", *plane, error)
@@ -141,7 +141,7 @@ class PeriodicResyncs:
             served = OrderRef(kind=CONTROL_PLANE.kind, cluster="", namespace=plane[0], name=plane[1])
             was_probed = index.is_ready(served) and now - rejection.since > _PROBED_SECONDS
             if was_probed or rejection.secrets != current.secrets:
-                with suppress(NotAccepted):  # the next scan tries again
+                with suppress(SignalNotAccepted):  # the next scan tries again
                     await self._signaller.send_resync(ref)
                     rejection = current
             self._rejections[ref] = rejection

@@ -10,8 +10,8 @@ import asyncio
 import logging
 import time
 
-from watcher.index.orders import Index
-from watcher.queue.signals import VISIBILITY_LAG, NotAccepted, Signaller
+from watcher.index.orders import OrderIndex
+from watcher.queue.signals import VISIBILITY_LAG, Signaller, SignalNotAccepted
 from watcher.queue.workqueue import WorkQueue
 from workflows.reconcile.order import OrderRef
 
@@ -22,10 +22,10 @@ _PER_SECOND = 10
 _log = logging.getLogger(__name__)
 
 
-class Stranded:
+class StrandedRuns:
     """Restarts, on our task queue, the runs that are open on another one."""
 
-    def __init__(self, signaller: Signaller, index: Index, queue: WorkQueue) -> None:
+    def __init__(self, signaller: Signaller, index: OrderIndex, queue: WorkQueue) -> None:
         self._signaller = signaller
         self._index = index
         self._queue = queue
@@ -37,7 +37,7 @@ class Stranded:
         while True:
             try:
                 await self._search_and_move(seconds)
-            except NotAccepted as error:
+            except SignalNotAccepted as error:
                 _log.log(level, "cannot check for workflows on other task queues, retrying: %s", error)
                 level = logging.DEBUG
                 await asyncio.sleep(10)

@@ -15,8 +15,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from watcher import metrics
-from watcher.index.orders import Index
-from watcher.queue.signals import NotAccepted, Signaller
+from watcher.index.orders import OrderIndex
+from watcher.queue.signals import Signaller, SignalNotAccepted
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.lockout import contract
 from workflows.reconcile.order import OrderRef
@@ -41,7 +41,7 @@ class _Restart:
 class StuckRuns:
     """Terminates stuck runs, and calls `signal` for each. A lockout is named by its Lease, with the kind `Lockout`."""
 
-    def __init__(self, signaller: Signaller, index: Index, signal: Callable[[OrderRef], None]) -> None:
+    def __init__(self, signaller: Signaller, index: OrderIndex, signal: Callable[[OrderRef], None]) -> None:
         self._signaller = signaller
         self._index = index
         self._signal = signal
@@ -56,7 +56,7 @@ class StuckRuns:
             await asyncio.sleep(SEARCH_SECONDS)
             try:
                 await self._search_and_restart()
-            except NotAccepted as error:
+            except SignalNotAccepted as error:
                 _log.log(level, "cannot restart stuck workflows, retrying: %s", error)
                 level = logging.DEBUG
             else:

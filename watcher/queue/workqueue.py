@@ -18,11 +18,11 @@ import time
 from collections.abc import Hashable, Iterable, Sequence
 
 from watcher import metrics
-from watcher.index.orders import Index
-from watcher.queue.backlog import Backlog, Turns
+from watcher.index.orders import OrderIndex
+from watcher.queue.backlog import Backlog, FairQueue
 from watcher.queue.pending import PendingSignal
-from watcher.queue.rates import Rates, TokenBucket
-from watcher.queue.signals import NotAccepted, Signaller
+from watcher.queue.rates import RateLimits, TokenBucket
+from watcher.queue.signals import Signaller, SignalNotAccepted
 from workflows.reconcile.order import OrderRef
 
 _log = logging.getLogger(__name__)
@@ -37,16 +37,16 @@ _BUSY_TASKS = 10
 class WorkQueue:
     """The pending signals. `enqueue` and `add_to_backlog` may be called at any time, and `run` sends the signals."""
 
-    def __init__(self, signaller: Signaller, index: Index, rates: Rates | None = None) -> None:
+    def __init__(self, signaller: Signaller, index: OrderIndex, rates: RateLimits | None = None) -> None:
         self._signaller = signaller
         self._index = index
-        self._rates = rates or Rates()
+        self._rates = rates or RateLimits()
         self._pending: dict[OrderRef, PendingSignal] = {}
         self._in_flight: dict[OrderRef, PendingSignal] = {}
         self._signalled_at: dict[OrderRef, float] = {}
         self._queue: list[tuple[float, int, OrderRef]] = []
         self._count = itertools.count()
-        self._due = Turns()
+        self._due = FairQueue()
         self._backlog = Backlog(index)
         self._wake = asyncio.Event()
         self._last_error = ""
@@ -120,7 +120,7 @@ class WorkQueue:
                     self._schedule(ref, signal)
 
     def add_to_backlog(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
-        """Schedules signals without an event: first for unconverged orders, then for the others at `Rates.cold`."""
+        """Schedules signals without an event: first for unconverged orders, then the others at `RateLimits.cold`."""
         self._backlog.add(unconverged, converged)
 
     def prefer(self, orders: Sequence[OrderRef]) -> None:
@@ -183,7 +183,7 @@ class WorkQueue:
         signalled_at = time.monotonic()
         try:
             outcome = await self._signaller.send_signal(ref, self._index.plane(ref))
-        except NotAccepted as error:
+        except SignalNotAccepted as error:
             self._retry_later(ref, signal, error)
         else:
             metrics.SIGNAL_LATENCY.record(time.monotonic() - signal.since)
@@ -203,7 +203,7 @@ class WorkQueue:
             heapq.heappush(self._queue, (signal.due, next(self._count), ref))
             self._wake.set()
 
-    def _retry_later(self, ref: OrderRef, signal: PendingSignal, error: NotAccepted) -> None:
+    def _retry_later(self, ref: OrderRef, signal: PendingSignal, error: SignalNotAccepted) -> None:
         if meanwhile := self._pending.get(ref):
             signal.merge(meanwhile)
         signal.back_off(self._rates, affects_all=error.affects_all, last_accepted_at=self._accepted_at)
@@ -211,7 +211,7 @@ class WorkQueue:
         metrics.SIGNALS.add(1, {"outcome": "refused"})
         self._log_rejection(ref, signal, error)
 
-    def _log_rejection(self, ref: OrderRef, signal: PendingSignal, error: NotAccepted) -> None:
+    def _log_rejection(self, ref: OrderRef, signal: PendingSignal, error: SignalNotAccepted) -> None:
         """Warns once about an outage, and once about each order's own problem. Repetitions go to the debug log."""
         if signal.alone:
             is_repeated = signal.attempts > 1

@@ -29,7 +29,7 @@ from watcher import metrics
 from watcher import program as watcher
 from watcher.health import Health
 from watcher.queue.signals import TemporalSignaller
-from watcher.standalone import outlook
+from watcher.standalone import startup_warnings
 from watcher.standalone.checks import OtherInstallations, check_prepared
 from watcher.standalone.lease import SoleLeader
 from watcher.standalone.server import HOST, TemporalServer, choose_port, fallen_silent, find_program, shorten_retention
@@ -40,7 +40,7 @@ from worker import program as worker
 from worker.cli import kubeconfig
 from worker.runtime import start, temporal
 from worker.runtime.installation import RUN, Installation
-from worker.runtime.startup import CannotStart, Stopped, on_stop_signal, unless_stopped
+from worker.runtime.startup import CannotStart, StopRequested, on_stop_signal, unless_stopped
 from worker.runtime.telemetry import providers
 from workflows.declaration.kind import Registry
 from workflows.registry import served_kinds
@@ -86,7 +86,7 @@ class _Run:
         code = 0
         try:
             clusters = await unless_stopped(self._stop, self._start())
-        except Stopped:
+        except StopRequested:
             _log.info("stop requested during startup")
         except Exception as error:
             _report(error)
@@ -110,7 +110,7 @@ class _Run:
         _log.info("using the cluster at %s", for_worker.connection.transport.server)
         cluster_options = kubeconfig.options(self._options.kubeconfig or settings.kubeconfig, self._options.context)
         await check_prepared(for_worker, settings, self._registry(planes=True), cluster_options)
-        for warning in await outlook.warnings(for_worker, settings):
+        for warning in await startup_warnings.warnings(for_worker, settings):
             _log.warning("%s", warning)
         await watcher_checks.check_cluster(for_watcher, settings, self._registry(planes=bool(settings.serve_planes)))
         await worker_checks.check_cluster(for_worker, settings, self._registry(planes=True))
@@ -169,7 +169,7 @@ class _Run:
         try:
             registry = self._registry(planes=True)
             await worker.serve(self._settings, registry, self._telemetry, clusters, self._worker_readiness, self._stop)
-        except Stopped:
+        except StopRequested:
             _log.info("stop requested during startup")
         except Exception as error:
             _report(error)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from activities.clients import saved
+from activities.clients import text_files
 from watcher.settings import WatcherSettings
 from worker.settings import PREFIX, TEMPORAL_LOGIN, WorkerSettings
 
@@ -76,7 +76,7 @@ def take_settings(given: argparse.Namespace) -> dict[str, Any]:
 
 def namespaces(text: str) -> str:
     """Checks one namespace, or several with commas between them."""
-    if not all(saved.NAMESPACE.fullmatch(name.strip()) for name in text.split(",")):
+    if not all(text_files.NAMESPACE.fullmatch(name.strip()) for name in text.split(",")):
         raise argparse.ArgumentTypeError(
             f"{text!r} is not a namespace name. Specify only the namespace, such as my-cloud"
         )

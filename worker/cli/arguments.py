@@ -112,7 +112,7 @@ class Assignment(NamedTuple):
         return bool(self.roles or self.groups or self.projects)
 
 
-class Goal(NamedTuple):
+class WaitGoal(NamedTuple):
     """The state that `wait` waits for. An empty `condition` means the order's deletion."""
 
     condition: str
@@ -326,10 +326,10 @@ def duration(text: str) -> float:
     raise click.BadParameter(f"{text!r} is not a duration such as 30, 90s, 5m or 1h30m.")
 
 
-def goal(text: str) -> Goal:
+def goal(text: str) -> WaitGoal:
     """Parses `--for` as `kubectl wait` does, and also accepts `ready`."""
     if text.lower() in ("delete", "deleted"):
-        return Goal("")
+        return WaitGoal("")
     if match := re.fullmatch(r"ready|condition=(\w+)(?:=(true|false))?", text, re.IGNORECASE):
-        return Goal(match[1] or "Ready", (match[2] or "True").capitalize())
+        return WaitGoal(match[1] or "Ready", (match[2] or "True").capitalize())
     raise click.BadParameter(f"{text!r} is not ready, delete or condition=TYPE[=True|False].")

@@ -11,8 +11,8 @@ import pkgutil
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from worker.cli.errors import NotDone
-from worker.cli.reach import CommandLineSettings, Reach, cause, settings
+from worker.cli.clients import CliClients, CommandLineSettings, cause, settings
+from worker.cli.errors import CommandError
 from worker.runtime.start import allow_deep_objects, importing
 from worker.settings import BadSettings
 from workflows.reconcile.order import OrderRef
@@ -47,7 +47,7 @@ _SETTINGS = ("temporal_address", "temporal_namespace", "task_queue", "operator_n
 
 
 def run(name: str, registry: Registry | None, params: dict[str, Any]) -> Any:
-    """Runs a command with its parsed parameters. Raises NotDone for any failure."""
+    """Runs a command with its parsed parameters. Raises CommandError for any failure."""
     loaded = checked_settings(**{option: params.pop(option, None) for option in _SETTINGS})
     logging.basicConfig(level=logging.ERROR, format="%(message)s")
     logging.getLogger("worker.cli").setLevel(loaded.log_level.upper())
@@ -57,7 +57,7 @@ def run(name: str, registry: Registry | None, params: dict[str, Any]) -> Any:
 
     ui = params.pop("temporal_ui", None) or ""
     kubeconfig, context = params.pop("kubeconfig"), params.pop("context")
-    reach = Reach(registry, loaded.for_cluster(kubeconfig, context), kubeconfig, context, ui)
+    reach = CliClients(registry, loaded.for_cluster(kubeconfig, context), kubeconfig, context, ui)
     if order := params.pop("order", None):
         params["ref"] = OrderRef(**order._asdict())
 
@@ -65,15 +65,15 @@ def run(name: str, registry: Registry | None, params: dict[str, Any]) -> Any:
 
 
 def checked_settings(**flags: str | None) -> CommandLineSettings:
-    """Loads the settings. Raises NotDone with the exit code of a usage error if one is invalid."""
+    """Loads the settings. Raises CommandError with the exit code of a usage error if one is invalid."""
     try:
         return settings(**flags)
     except BadSettings as error:
-        raise NotDone(str(error), 2) from None
+        raise CommandError(str(error), 2) from None
 
 
-def run_connected(reach: Reach, work: Callable[[], Awaitable[T]]) -> T:
-    """Runs `work`, and then closes the connections. Raises NotDone for any failure."""
+def run_connected(reach: CliClients, work: Callable[[], Awaitable[T]]) -> T:
+    """Runs `work`, and then closes the connections. Raises CommandError for any failure."""
 
     async def connected() -> T:
         async with reach:
@@ -81,11 +81,11 @@ def run_connected(reach: Reach, work: Callable[[], Awaitable[T]]) -> T:
 
     try:
         return asyncio.run(connected())
-    except (NotDone, BrokenPipeError):
+    except (CommandError, BrokenPipeError):
         raise
     except Exception as error:
         from temporalio.service import RPCError
 
         if isinstance(error, RPCError):
-            raise NotDone(f"Temporal at {reach.settings.temporal_address}: {error.message}") from None
-        raise NotDone(cause(error)) from None
+            raise CommandError(f"Temporal at {reach.settings.temporal_address}: {error.message}") from None
+        raise CommandError(cause(error)) from None

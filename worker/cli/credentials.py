@@ -12,8 +12,8 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from worker.cli import lookup, orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.errors import NotDone, complain
-from worker.cli.reach import Reach, forbidden
+from worker.cli.clients import CliClients, forbidden
+from worker.cli.errors import CommandError, complain
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET
 from workflows.api.meta import Meta
 from workflows.declaration.kind import OrderKind
@@ -24,14 +24,14 @@ MAIN_KEYS = ("clouds.yaml", "transport_url", "url")
 """The keys that hold a whole login. A Secret has at most one."""
 
 
-async def run(reach: Reach, *, ref: OrderRef, key: str) -> int:
+async def run(reach: CliClients, *, ref: OrderRef, key: str) -> int:
     data = await delivered(reach, ref)
     chosen = key or next((name for name in MAIN_KEYS if name in data), "")
     keys = ", ".join(sorted(data))
     if not chosen:
-        raise NotDone(f"specify a key after {ref.workflow_id}. Available keys: {keys}", 2)
+        raise CommandError(f"specify a key after {ref.workflow_id}. Available keys: {keys}", 2)
     if chosen not in data:
-        raise NotDone(f"the Secret of {ref.workflow_id} has no key {chosen!r}, only {keys}")
+        raise CommandError(f"the Secret of {ref.workflow_id} has no key {chosen!r}, only {keys}")
     value = base64.b64decode(data[chosen])
     if sys.stdout.isatty() and not value.endswith(b"\n"):
         value += b"\n"
@@ -42,16 +42,16 @@ async def run(reach: Reach, *, ref: OrderRef, key: str) -> int:
     return 0
 
 
-async def delivered(reach: Reach, ref: OrderRef) -> dict[str, str]:
-    """Returns the data of the order's Secret, in base64. Raises NotDone if the order has delivered none."""
+async def delivered(reach: CliClients, ref: OrderRef) -> dict[str, str]:
+    """Returns the data of the order's Secret, in base64. Raises CommandError if the order has delivered none."""
     kind = reach.registry[ref.kind]
     name = delivered_name(ref)
     if not _delivers(kind, ref, name):
         others = ", ".join(other.name for other in reach.registry if _delivers(other, ref, name))
-        raise NotDone(f"a {ref.kind} does not deliver a Secret. These kinds do: {others}", 2)
+        raise CommandError(f"a {ref.kind} does not deliver a Secret. These kinds do: {others}", 2)
     if ref.cluster:
         remedy = f"omit {ref.cluster}, and connect to that cluster directly with --context or --kubeconfig"
-        raise NotDone(
+        raise CommandError(
             f"credentials are read with your own permissions, not through a cluster registration: {remedy}", 2
         )
     cluster = await lookup.home(reach, ref)
@@ -60,10 +60,10 @@ async def delivered(reach: Reach, ref: OrderRef) -> dict[str, str]:
         secret = await cluster.get(SECRET, ref.namespace, name)
     except ClusterError as error:
         if forbidden(error):
-            raise NotDone(f"you do not have permission to read the Secret {ref.namespace}/{name}") from None
+            raise CommandError(f"you do not have permission to read the Secret {ref.namespace}/{name}") from None
         raise
     if secret is None or not secret.get("data") or not _is_own(kind, ref, order.uid, secret):
-        raise NotDone(f"{ref.workflow_id} has not delivered a Secret ({order.cause})")
+        raise CommandError(f"{ref.workflow_id} has not delivered a Secret ({order.cause})")
     if not order.ready:
         complain(f"warning: {ref.workflow_id} is not Ready, so the credential may not work ({order.cause})")
     return dict(secret["data"])

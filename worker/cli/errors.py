@@ -9,10 +9,10 @@ from collections.abc import Sequence
 
 import click
 
-from worker.cli.bodies import readable
+from worker.cli.response_bodies import readable
 
 
-class NotDone(click.ClickException):
+class CommandError(click.ClickException):
     """The command has failed. `message` gives the reason, and `more` further reasons, each printed on its own line."""
 
     def __init__(self, message: str, exit_code: int = 1, more: Sequence[str] = ()) -> None:
@@ -23,10 +23,10 @@ class NotDone(click.ClickException):
 
 def report(error: click.ClickException, *, as_json: bool) -> int:
     """Prints the error and returns the exit code. Stderr always gets the text, because scripts capture stdout."""
-    code = error.code if isinstance(error, NotDone) else error.exit_code
+    code = error.code if isinstance(error, CommandError) else error.exit_code
     if as_json:
         print(json.dumps({"error": {"message": error.format_message(), "exitCode": code}}), flush=True)
-    if isinstance(error, NotDone):
+    if isinstance(error, CommandError):
         for line in error.lines:
             complain(f"error: {line}")
     else:

@@ -8,11 +8,11 @@ from contextlib import suppress
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from activities.clients.kube.clusters import Unregistered
+from activities.clients.kube.clusters import UnregisteredCluster
 from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.errors import NotDone
-from worker.cli.reach import Reach, forbidden
+from worker.cli.clients import CliClients, forbidden
+from worker.cli.errors import CommandError
 from workflows.reconcile.order import OrderRef
 
 _SEARCH_SECONDS = 3.0
@@ -20,46 +20,46 @@ _SIMILAR = 0.75
 _MOST_SUGGESTIONS = 3
 
 
-async def home(reach: Reach, ref: OrderRef) -> Cluster:
-    """Returns the order's cluster. Raises NotDone if the order cannot be served there."""
+async def home(reach: CliClients, ref: OrderRef) -> Cluster:
+    """Returns the order's cluster. Raises CommandError if the order cannot be served there."""
     clusters = await reach.clusters()
     if ref.cluster and not reach.kinds[ref.kind].on_targets:
-        raise NotDone(f"a {ref.kind} exists only on the management cluster")
+        raise CommandError(f"a {ref.kind} exists only on the management cluster")
     try:
         served = await orders.served_in(clusters, ref.cluster)
-    except Unregistered as error:
-        raise NotDone(await orders.with_known_clusters(clusters, error)) from None
+    except UnregisteredCluster as error:
+        raise CommandError(await orders.with_known_clusters(clusters, error)) from None
     except ClusterError as error:
         if not forbidden(error):
             raise
-        raise NotDone(
+        raise CommandError(
             f"you do not have permission to read the registration of cluster {ref.cluster}: omit {ref.cluster}, and"
             " connect to that cluster directly with --context or --kubeconfig"
         ) from None
     if served != orders.EVERYWHERE and ref.namespace not in served:
         named = ", ".join(map(str, served))
-        raise NotDone(f"{ref.key}: cluster {ref.cluster} is registered only for orders in {named}")
+        raise CommandError(f"{ref.key}: cluster {ref.cluster} is registered only for orders in {named}")
     return await clusters.get(ref.cluster)
 
 
-async def existing(reach: Reach, cluster: Cluster, ref: OrderRef) -> Object:
-    """Returns the order's object. Raises NotDone if it does not exist."""
+async def existing(reach: CliClients, cluster: Cluster, ref: OrderRef) -> Object:
+    """Returns the order's object. Raises CommandError if it does not exist."""
     if raw := await cluster.get(reach.kinds[ref.kind], ref.namespace, ref.name):
         return raw
     raise await missing(reach, ref)
 
 
-async def missing(reach: Reach, ref: OrderRef) -> NotDone:
+async def missing(reach: CliClients, ref: OrderRef) -> CommandError:
     """Returns the error for an order that does not exist, with suggestions."""
     where = ref.cluster or f"the {MANAGEMENT} cluster"
-    return NotDone(f"there is no {ref.kind} {ref.key} on {where}{did_you_mean(await similar(reach, ref))}")
+    return CommandError(f"there is no {ref.kind} {ref.key} on {where}{did_you_mean(await similar(reach, ref))}")
 
 
 def did_you_mean(workflow_ids: tuple[str, ...]) -> str:
     return f". Did you mean {' or '.join(workflow_ids)}?" if workflow_ids else ""
 
 
-async def similar(reach: Reach, ref: OrderRef) -> tuple[str, ...]:
+async def similar(reach: CliClients, ref: OrderRef) -> tuple[str, ...]:
     """Returns the workflow ids of the closest orders of any kind, namespace and cluster. Slow clusters are left out."""
     clusters = await reach.clusters()
     kinds = list(reach.kinds.values())
@@ -86,7 +86,7 @@ async def similar(reach: Reach, ref: OrderRef) -> tuple[str, ...]:
     return tuple(workflow_id for _, _, workflow_id in sorted(ranked)[:_MOST_SUGGESTIONS])
 
 
-async def names(reach: Reach, *, kind: str, namespace: str, cluster: str | None) -> list[str]:
+async def names(reach: CliClients, *, kind: str, namespace: str, cluster: str | None) -> list[str]:
     """Returns the names for tab completion. Without a namespace they read NAMESPACE/NAME."""
     async with asyncio.timeout(_SEARCH_SECONDS):
         clusters = await reach.clusters()

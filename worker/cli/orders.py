@@ -15,14 +15,14 @@ from pydantic import Field
 
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
-from activities.clients.kube.clusters import Clusters, Unregistered, namespaces_of
+from activities.clients.kube.clusters import Clusters, UnregisteredCluster, namespaces_of
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.errors import NotDone, plain
-from worker.cli.reach import cause, forbidden
+from worker.cli.clients import cause, forbidden
+from worker.cli.errors import CommandError, plain
 from workflows.api.controlplane import NOT_REPORTED
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER, Kind
 from workflows.api.meta import Condition, Meta, Model, find
-from workflows.controlplane.rivals import is_servable
+from workflows.controlplane.eligibility import is_servable
 from workflows.reconcile import conditions as status_writer
 from workflows.reconcile import settings
 from workflows.reconcile.conditions import PAUSED, READY
@@ -117,7 +117,7 @@ class Order(Model):
         return plain(f"{self.kind.lower()}.{CONTROL_PLANE.group}/{self.place.removeprefix(f'{namespace}/')}")
 
 
-class Unread(Model):
+class FailedList(Model):
     """A list that has failed.
 
     forbidden  the user lacks a right. It is False if a target cluster's registration lacks one
@@ -135,8 +135,8 @@ class Unread(Model):
         return f"{self.cluster}: {self.what} could not be read: {self.error}"
 
 
-def unread_of(cluster: str, what: str, error: Exception) -> Unread:
-    return Unread(
+def unread_of(cluster: str, what: str, error: Exception) -> FailedList:
+    return FailedList(
         cluster=cluster,
         what=what,
         error=cause(error),
@@ -145,11 +145,11 @@ def unread_of(cluster: str, what: str, error: Exception) -> Unread:
     )
 
 
-class Listed(Model):
+class OrderList(Model):
     """The result of `list`. `answered` is False if every request for orders failed."""
 
     orders: tuple[Order, ...] = ()
-    unread: tuple[Unread, ...] = ()
+    unread: tuple[FailedList, ...] = ()
     answered: bool = Field(True, exclude=True)
 
     @property
@@ -179,14 +179,14 @@ class OrderSource(NamedTuple):
 
 async def sources(
     clusters: Clusters, kinds: Sequence[Kind], namespace: str | None, cluster: str, selector: str = ""
-) -> tuple[list[OrderSource], list[Unread]]:
+) -> tuple[list[OrderSource], list[FailedList]]:
     """Returns the sources of these orders, and the registrations that cannot be used.
 
     namespace  None for all
     cluster    `all`, `management`, or a target cluster's name
     """
     names = [MANAGEMENT if cluster == "all" else cluster]
-    unread: list[Unread] = []
+    unread: list[FailedList] = []
     if cluster == "all" and any(kind.on_targets for kind in kinds):
         try:
             names += await clusters.registered()
@@ -194,15 +194,17 @@ async def sources(
             unread.append(unread_of(MANAGEMENT, TARGETS, error))
     if MANAGEMENT in names[1:]:
         text = f"the name {MANAGEMENT} is reserved for the management cluster; register the target under another name"
-        unread.append(Unread(cluster=MANAGEMENT, what="the target cluster of this name", error=text))
+        unread.append(FailedList(cluster=MANAGEMENT, what="the target cluster of this name", error=text))
 
     async def sources_on(name: str) -> list[OrderSource]:
         try:
             target = (await clusters.get("" if name == MANAGEMENT else name)).name
             served = await served_in(clusters, target)
         except Exception as error:
-            text = await with_known_clusters(clusters, error) if isinstance(error, Unregistered) else cause(error)
-            unread.append(Unread(cluster=name, what=_WHOLE_CLUSTER, error=text))
+            text = (
+                await with_known_clusters(clusters, error) if isinstance(error, UnregisteredCluster) else cause(error)
+            )
+            unread.append(FailedList(cluster=name, what=_WHOLE_CLUSTER, error=text))
             return []
         if namespace is not None:
             if served != EVERYWHERE and namespace not in served:
@@ -217,27 +219,27 @@ async def sources(
 
 async def listed(
     clusters: Clusters, kinds: Sequence[Kind], namespace: str | None, cluster: str, selector: str = ""
-) -> Listed:
+) -> OrderList:
     """Lists the orders of all `sources`. A cluster that fails as a whole is reported once."""
     all_sources, unread = await sources(clusters, kinds, namespace, cluster, selector)
 
-    async def read(source: OrderSource) -> list[Order] | Unread:
+    async def read(source: OrderSource) -> list[Order] | FailedList:
         try:
             answer = await (await source.connect(clusters)).list(source.kind, source.namespace, labels=selector)
             return [source.order(item) for item in answer["items"]]
         except Exception as error:
             if selector and isinstance(error, ClusterError) and error.status == 400:
-                raise NotDone(f"{selector!r} is not a label selector: {error}", 2) from None
+                raise CommandError(f"{selector!r} is not a label selector: {error}", 2) from None
             concerns_kind = forbidden(error) or isinstance(error, NotServed)
             return unread_of(source.cluster, source.kind.plural if concerns_kind else _WHOLE_CLUSTER, error)
 
     results = await asyncio.gather(*map(read, all_sources))
     lists = [result for result in results if isinstance(result, list)]
-    unread += [result for result in results if isinstance(result, Unread)]
+    unread += [result for result in results if isinstance(result, FailedList)]
     failed_clusters = {failure.cluster: failure for failure in unread if failure.what == _WHOLE_CLUSTER}
     failed_kinds = [failure for failure in unread if failure.cluster not in failed_clusters]
     orders = [order for of_source in lists for order in of_source]
-    return Listed(
+    return OrderList(
         orders=tuple(sorted(orders, key=lambda order: (order.namespace, order.kind, order.name))),
         unread=(*failed_kinds, *failed_clusters.values()),
         answered=bool(lists) or not unread,
@@ -262,7 +264,7 @@ async def served_in(clusters: Clusters, name: str) -> tuple[str | None, ...]:
     return tuple(limits) if limits else EVERYWHERE
 
 
-async def with_known_clusters(clusters: Clusters, error: Unregistered) -> str:
+async def with_known_clusters(clusters: Clusters, error: UnregisteredCluster) -> str:
     with suppress(ClusterError):
         return f"{error}. Known clusters: {', '.join([MANAGEMENT, *await clusters.registered()])}"
     return str(error)

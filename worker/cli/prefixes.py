@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import suppress
 
 from activities.clients.errors import ClusterError
-from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered, namespaces_of
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster, namespaces_of
+from worker.cli.clients import cause
 from worker.cli.names import place, some
-from worker.cli.reach import cause
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import NAMESPACE
 from workflows.api.prefixes import matching_entry_names
@@ -30,7 +30,7 @@ async def notes(clusters: Clusters, plane: ControlPlane, prefix: str, cluster: s
 async def registration_problem(clusters: Clusters, prefix: str, cluster: str) -> str:
     """Returns a message if the operator would not see new namespaces on the cluster, or else an empty string."""
     # Other checks report a registration that is missing or cannot be read.
-    with suppress(ClusterError, BadKubeconfig, Unregistered):
+    with suppress(ClusterError, BadKubeconfig, UnregisteredCluster):
         if cluster and namespaces_of(await clusters.registration(cluster)) is not None:
             return f"{place(prefix, cluster)} applies only to the namespaces that the cluster's registration lists"
     return ""
@@ -39,7 +39,7 @@ async def registration_problem(clusters: Clusters, prefix: str, cluster: str) ->
 async def _existing_namespaces(clusters: Clusters, plane: ControlPlane, prefix: str, cluster: str) -> str:
     try:
         listed = await (await clusters.get(cluster)).list(NAMESPACE, metadata_only=True)
-    except (ClusterError, BadKubeconfig, Unregistered) as error:
+    except (ClusterError, BadKubeconfig, UnregisteredCluster) as error:
         return (
             f"warning: check which namespaces match {place(prefix, cluster)} with `kubectl get namespaces`, because"
             f" listing them failed: {cause(error)}"

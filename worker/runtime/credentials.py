@@ -12,7 +12,7 @@ from pathlib import Path
 from temporalio.client import TLSConfig
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.clients import saved
+from activities.clients import text_files
 from activities.clients.keyfile import nameless
 from worker.settings import ConnectionSettings
 
@@ -50,7 +50,7 @@ def read(settings: ConnectionSettings) -> TemporalCredentials:
 def _api_key(settings: ConnectionSettings) -> str | None:
     try:
         return settings.api_key()
-    except saved.Unreadable as error:
+    except text_files.UnreadableContent as error:
         source = settings.temporal_api_key_file or "C5C3_TEMPORAL_API_KEY"
         raise BadCredentials(f"{source} {error}: it must contain the API key") from None
 
@@ -59,9 +59,9 @@ def _authority(file: Path | None) -> bytes | None:
     if file is None:
         return None
     try:
-        content = saved.pem(saved.read(file))
+        content = text_files.pem(text_files.read(file))
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=content.decode())
-    except (ssl.SSLError, saved.Unreadable):
+    except (ssl.SSLError, text_files.UnreadableContent):
         raise BadCredentials(
             f"C5C3_TEMPORAL_TLS_CA {file} contains no certificate: use a PEM file with the CA certificate"
         ) from None
@@ -87,8 +87,8 @@ def _pair(settings: ConnectionSettings) -> tuple[bytes, bytes] | tuple[None, Non
 
 def _pem(setting: str, file: Path) -> bytes:
     try:
-        return saved.pem(saved.read(file))
-    except saved.Unreadable as error:
+        return text_files.pem(text_files.read(file))
+    except text_files.UnreadableContent as error:
         raise BadCredentials(f"{setting} {file} {error}: use an unencrypted PEM file") from None
 
 

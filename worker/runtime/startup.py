@@ -21,7 +21,7 @@ class CannotStart(Exception):
     """The program must not, or cannot, start. The message is one sentence with the remedy."""
 
 
-class Stopped(Exception):
+class StopRequested(Exception):
     """A stop was requested during startup."""
 
 
@@ -62,14 +62,14 @@ def on_stop_signal(callback: Callable[[], None]) -> None:
 
 
 async def unless_stopped(stop: asyncio.Event, work: Coroutine[Any, Any, T]) -> T:
-    """Returns the result of `work`, or cancels it and raises `Stopped` if `stop` is set first."""
+    """Returns the result of `work`, or cancels it and raises `StopRequested` if `stop` is set first."""
     task = asyncio.create_task(work)
     stopped = asyncio.create_task(stop.wait())
     try:
         await asyncio.wait({task, stopped}, return_when=asyncio.FIRST_COMPLETED)
         if task.done():
             return task.result()
-        raise Stopped
+        raise StopRequested
     finally:
         stopped.cancel()
         task.cancel()

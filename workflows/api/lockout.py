@@ -35,7 +35,7 @@ PROJECTS = "c5c3.io/lockout-projects"
 """The worker's record of the projects that it has disabled. It outlasts their orders and children."""
 
 WHOLE_ORDER = "the order"
-"""The `what` of an `Access` that is about a whole order, and not about one of its credentials."""
+"""The `what` of an `AccessEntry` that is about a whole order, and not about one of its credentials."""
 
 _REQUESTED = {"plane_namespace", "namespace", "cluster", "undo", "disable_projects", "since", "requested"}
 _LISTED = 200
@@ -43,7 +43,7 @@ _LONGEST_MESSAGE = 500
 """With `_LISTED`, this keeps a report below the 256 KiB that an object's annotations may have."""
 
 
-class Access(Model):
+class AccessEntry(Model):
     """One entry of a lockout's report: a user or credential whose access is taken or given back.
 
     order       such as `KeystoneUser shop-owner`
@@ -77,7 +77,7 @@ class LockoutPhase(StrEnum):
     RESTORED = "Restored"
 
 
-class Report(Model):
+class LockoutReport(Model):
     """The worker's progress on one run of `c5c3-orders revoke`, as it is stored on the lockout's Lease.
 
     requested  the request's time
@@ -89,7 +89,7 @@ class Report(Model):
     requested: AwareDatetime
     phase: LockoutPhase
     entered: AwareDatetime
-    accesses: tuple[Access, ...] = ()
+    accesses: tuple[AccessEntry, ...] = ()
     omitted: int = 0
     trouble: str = ""
 
@@ -98,7 +98,7 @@ class Report(Model):
         """The report as JSON, for the Lease's annotation."""
         return self.model_dump_json(by_alias=True, exclude_defaults=True)
 
-    def listing(self, accesses: Sequence[Access]) -> Self:
+    def listing(self, accesses: Sequence[AccessEntry]) -> Self:
         """Returns the report with these entries. If there are too many, those that are done are omitted first."""
         ranked = sorted(accesses, key=lambda access: (access.done, access.final, access.order, access.what))
         listed = [access.model_copy(update={"message": shortened(access.message)}) for access in ranked[:_LISTED]]
@@ -133,7 +133,7 @@ class Lockout(Model):
     requested: AwareDatetime
     uid: str = ""
     resource_version: str = ""
-    report: Report | None = None
+    report: LockoutReport | None = None
     intact: frozenset[str] = frozenset()
     unready: frozenset[str] | None = None
     projects: frozenset[str] = frozenset()
@@ -235,7 +235,7 @@ def version_of(uid: str, generation: int) -> str:
     return f"{uid}/{generation}"
 
 
-def project_entry(access: Access) -> str:
+def project_entry(access: AccessEntry) -> str:
     """Returns the entry of `Lockout.projects` for a project that the lockout disables."""
     return f"{access.order.replace(' ', '/')}/{access.project_id}"
 
@@ -244,10 +244,10 @@ def shortened(message: str) -> str:
     return message.encode()[:_LONGEST_MESSAGE].decode(errors="ignore")
 
 
-def _answer(text: str, requested: datetime) -> Report | None:
+def _answer(text: str, requested: datetime) -> LockoutReport | None:
     """Parses a report. Returns None if it is invalid, or answers an earlier request."""
     try:
-        report = Report.model_validate_json(text)
+        report = LockoutReport.model_validate_json(text)
     except ValidationError:
         return None
     return report if report.requested == requested else None

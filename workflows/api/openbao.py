@@ -5,7 +5,7 @@ from __future__ import annotations
 from workflows.api.meta import Model
 
 
-class Kubernetes(Model):
+class KubernetesAuth(Model):
     """`auth.kubernetes` of a secret store's vault provider. `mountPath` is where OpenBao has that login method."""
 
     mount_path: str = ""
@@ -14,11 +14,11 @@ class Kubernetes(Model):
 class VaultAuth(Model):
     """`auth` of a secret store's vault provider: how the store logs in to OpenBao."""
 
-    kubernetes: Kubernetes = Kubernetes()
+    kubernetes: KubernetesAuth = KubernetesAuth()
     namespace: str | None = None
 
 
-class Vault(Model):
+class VaultProvider(Model):
     """The fields of External Secrets' vault provider that locate OpenBao."""
 
     server: str = ""
@@ -26,7 +26,7 @@ class Vault(Model):
     auth: VaultAuth = VaultAuth()
 
 
-class Bao(Model):
+class OpenBaoAddress(Model):
     """OpenBao's address and Kubernetes login mount. A store overrides CobaltCore's defaults.
 
     auth_namespace  OpenBao's namespace for the login. None means `namespace`, and empty means the root namespace
@@ -38,7 +38,7 @@ class Bao(Model):
     auth_namespace: str | None = None
 
     @classmethod
-    def of(cls, vault: Vault) -> Bao:
+    def of(cls, vault: VaultProvider) -> OpenBaoAddress:
         configured = {"server": vault.server, "mount": vault.auth.kubernetes.mount_path, "namespace": vault.namespace}
         return cls(**{key: value for key, value in configured.items() if value}, auth_namespace=vault.auth.namespace)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from workflows.api.openbao import Bao
+from workflows.api.openbao import OpenBaoAddress
 
 TENANT = "eso-tenant"
 """The role and policy of the namespaces' secret stores, which other operators use too."""
@@ -30,7 +30,7 @@ def tenant_store(namespace: str, server: str, openbao_namespace: str | None = No
     def key(name: str) -> dict[str, str]:
         return {"name": certificate, "key": name}
 
-    kubernetes = {"mountPath": Bao().mount, "role": TENANT, "serviceAccountRef": {"name": account}}
+    kubernetes = {"mountPath": OpenBaoAddress().mount, "role": TENANT, "serviceAccountRef": {"name": account}}
     vault = {
         "server": server,
         **({"namespace": openbao_namespace} if openbao_namespace else {}),

@@ -17,16 +17,16 @@ from workflows.api.meta import find
 from workflows.children.state import ChildState, Phase
 from workflows.children.waking import WAKE_UPS, wake_if_due
 from workflows.reconcile.decision import Write
-from workflows.reconcile.observed import Seen
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.observed import Observed
+from workflows.reconcile.ownership import OwnershipMarks
 
 Keeps = Callable[[str], bool]
 """A function that returns True for the name of a child that is not to be removed."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Sweep:
-    """Describes one removal of children. The methods of `Controller` receive it to decide on each child.
+class RemovalScope:
+    """Describes one removal of children. The methods of `ControllerPolicy` receive it to decide on each child.
 
     leaving  the children to remove
     plane    None if it is gone
@@ -35,15 +35,15 @@ class Sweep:
     """
 
     leaving: tuple[Child, ...]
-    marks: Marks
+    marks: OwnershipMarks
     plane: ControlPlane | None
-    seen: Seen
+    seen: Observed
     keeps: Keeps
     since: datetime | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
-class Pending:
+class PendingRemovalWork:
     """Describes work that a removal has to finish besides deleting children.
 
     left   describes the work
@@ -56,7 +56,7 @@ class Pending:
 
 
 @dataclass(frozen=True)
-class Controller:
+class ControllerPolicy:
     """Defines how the children of one controller are deleted and retried. This base class deletes them at once.
 
     name            what messages call the controller
@@ -66,11 +66,11 @@ class Controller:
     name: str = "its controller"
     outlasts_plane: bool = False
 
-    def pending(self, sweep: Sweep) -> Pending:
+    def pending(self, sweep: RemovalScope) -> PendingRemovalWork:
         """Returns the work that the removal has to finish besides deleting the leaving children."""
-        return Pending()
+        return PendingRemovalWork()
 
-    def may_delete(self, child: Child, sweep: Sweep) -> ChildState:
+    def may_delete(self, child: Child, sweep: RemovalScope) -> ChildState:
         """Returns READY if deleting the child would remove the order's own external resource and nothing else."""
         return ChildState(phase=Phase.READY)
 
@@ -78,7 +78,7 @@ class Controller:
         """Returns the names of other children that must be kept until `may_delete` allows deleting this child."""
         return set()
 
-    def while_deleting(self, child: Child, sweep: Sweep) -> tuple[Write, ...]:
+    def while_deleting(self, child: Child, sweep: RemovalScope) -> tuple[Write, ...]:
         """Returns the writes that help the controller finish the deletion of this child."""
         return ()
 
@@ -94,7 +94,7 @@ class Controller:
         """Returns when the controller has failed on this child, or None if it is not failing."""
         return None
 
-    def wake(self, child: Child, seen: Seen, *, removing: bool) -> tuple[Write, ...]:
+    def wake(self, child: Child, seen: Observed, *, removing: bool) -> tuple[Write, ...]:
         """Returns the write that makes a failing controller try again, if one is due.
 
         removing  the order is being deleted
@@ -106,7 +106,7 @@ class Controller:
         return WAKE_UPS.should_continue(child, now, self.failed_at(child))
 
 
-class Retrying(Controller):
+class RetryingControllerPolicy(ControllerPolicy):
     """Wakes a controller that is failing on a child, with a backoff between the wake-ups.
 
     It is for controllers that report a failure by setting the child's `Ready` to False. A deleted child that still
@@ -122,4 +122,4 @@ class Retrying(Controller):
         return ready.last_transition_time or child.metadata.creation_timestamp
 
 
-PLAIN = Controller()
+PLAIN = ControllerPolicy()

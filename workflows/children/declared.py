@@ -7,11 +7,11 @@ from dataclasses import KW_ONLY, dataclass
 from enum import Enum
 
 from workflows.api.kinds import Kind
-from workflows.children.controller import PLAIN, Controller
+from workflows.children.controller import PLAIN, ControllerPolicy
 from workflows.reconcile.order import OrderRef
 
 
-class Beside(Enum):
+class ChildLocation(Enum):
     """The namespace and cluster in which a child is created."""
 
     PLANE = "the plane's namespace on the management cluster"
@@ -20,7 +20,7 @@ class Beside(Enum):
 
 
 @dataclass(frozen=True)
-class Children:
+class ChildDeclaration:
     """Declares that an order has children of one kind in one place. The order is reconciled when one changes.
 
     controller  decides when they may be deleted, and when their controller is woken
@@ -29,8 +29,8 @@ class Children:
     """
 
     resource: Kind
-    beside: Beside = Beside.PLANE
+    beside: ChildLocation = ChildLocation.PLANE
     _: KW_ONLY
-    controller: Controller = PLAIN
+    controller: ControllerPolicy = PLAIN
     name: Callable[[OrderRef], str] | None = None
     optional: bool = False

@@ -11,9 +11,9 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
 from workflows.reconcile.decision import Write, patch
 from workflows.reconcile.naming import child_prefix, ownership_labels
-from workflows.reconcile.observed import Body, Key, Seen, reference_to
+from workflows.reconcile.observed import Body, ObjectKey, Observed, reference_to
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.ownership import OwnershipMarks
 
 REQUESTED = "c5c3.io/requested-generation"
 """Annotation of a child by which `rotate` raises the declared generation.
@@ -25,9 +25,9 @@ REVOKED = "c5c3.io/revoked-generation"
 """Annotation of a child by which `rotate --now` ends the generations up to this one without a grace period."""
 
 
-def plain_marks(segment: str, order: OrderRef, _uid: str = "") -> Marks:
+def plain_marks(segment: str, order: OrderRef, _uid: str = "") -> OwnershipMarks:
     """Returns the marks of children that have the order's labels and are named `<name>-<hash>-<segment>-…`."""
-    return Marks(labels=ownership_labels(order), prefix=child_prefix(order, segment))
+    return OwnershipMarks(labels=ownership_labels(order), prefix=child_prefix(order, segment))
 
 
 class Manifests(NamedTuple):
@@ -36,7 +36,7 @@ class Manifests(NamedTuple):
     owners  the owner references that every child gets
     """
 
-    marks: Marks
+    marks: OwnershipMarks
     plane: ControlPlane
     owners: Sequence[Body] = ()
 
@@ -54,14 +54,14 @@ class Manifests(NamedTuple):
         }
         return {"kind": kind, "metadata": {field: value for field, value in meta.items() if value}}
 
-    def own(self, kind: Kind, suffix: str, seen: Seen) -> Child | None:
+    def own(self, kind: Kind, suffix: str, seen: Observed) -> Child | None:
         """Returns the live child with this suffix. None if it is missing, or if a foreign object has its name."""
-        live = seen.children.get(Key(kind, self.plane.namespace, self.name(suffix)))
+        live = seen.children.get(ObjectKey(kind, self.plane.namespace, self.name(suffix)))
         if live is None or not self.marks.own(live.metadata):
             return None
         return live
 
-    def generations(self, kind: Kind, stem: str, seen: Seen) -> dict[int, Child]:
+    def generations(self, kind: Kind, stem: str, seen: Observed) -> dict[int, Child]:
         """Returns the order's numbered children by their number, such as `{2: <…-user-v2>}` for the stem `user-v`."""
         by_number = {}
         for child in seen.of_kind(kind):

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from workflows.api.lockout import Access
-from workflows.children.removal import Removing
+from workflows.api.lockout import AccessEntry
+from workflows.children.removal import RemovalDecision
 from workflows.reconcile.decision import Write
 
 
 @dataclass(frozen=True)
-class Progress:
+class LockoutProgress:
     """Lists which kinds of access are revoked and which are pending, with the next writes.
 
     accesses  the caller adds the order's name to each
     """
 
-    accesses: tuple[Access, ...] = ()
+    accesses: tuple[AccessEntry, ...] = ()
     writes: tuple[Write, ...] = ()
 
     @property
@@ -26,28 +26,28 @@ class Progress:
         return any(access.pending for access in self.accesses)
 
 
-def nothing_to_do() -> Progress:
+def nothing_to_do() -> LockoutProgress:
     """Reports no access, and requests no write."""
-    return Progress()
+    return LockoutProgress()
 
 
-def done(what: str, remark: str = "", writes: Sequence[Write] = ()) -> Progress:
+def done(what: str, remark: str = "", writes: Sequence[Write] = ()) -> LockoutProgress:
     """Reports that the access named by `what`, such as "database users", is revoked."""
-    return Progress((Access(order="", what=what, done=True, message=remark),), tuple(writes))
+    return LockoutProgress((AccessEntry(order="", what=what, done=True, message=remark),), tuple(writes))
 
 
-def pending(what: str, message: str, writes: Sequence[Write] = ()) -> Progress:
+def pending(what: str, message: str, writes: Sequence[Write] = ()) -> LockoutProgress:
     """Reports that the access is not revoked yet, and what it waits for."""
     sentence = f"{message.rstrip('.')}."  # the message may end with a quotation
-    return Progress((Access(order="", what=what, message=sentence),), tuple(writes))
+    return LockoutProgress((AccessEntry(order="", what=what, message=sentence),), tuple(writes))
 
 
-def impossible(what: str, message: str, writes: Sequence[Write] = ()) -> Progress:
+def impossible(what: str, message: str, writes: Sequence[Write] = ()) -> LockoutProgress:
     """Reports an access that c5c3-orders cannot revoke. The lockout names it, and does not wait for it."""
-    return Progress((Access(order="", what=what, final=True, message=message),), tuple(writes))
+    return LockoutProgress((AccessEntry(order="", what=what, final=True, message=message),), tuple(writes))
 
 
-def of_removal(what: str, removing: Removing, remark: str = "") -> Progress:
+def of_removal(what: str, removing: RemovalDecision, remark: str = "") -> LockoutProgress:
     """Reports the access as revoked if the removal of its children is complete, and otherwise as pending."""
     if removing.held:
         return pending(what, removing.held[0].message)
@@ -56,6 +56,6 @@ def of_removal(what: str, removing: Removing, remark: str = "") -> Progress:
     return done(what, remark, removing.writes)
 
 
-def together(parts: Sequence[Progress]) -> Progress:
+def together(parts: Sequence[LockoutProgress]) -> LockoutProgress:
     accesses = tuple(access for part in parts for access in part.accesses)
-    return Progress(accesses, tuple(write for part in parts for write in part.writes))
+    return LockoutProgress(accesses, tuple(write for part in parts for write in part.writes))

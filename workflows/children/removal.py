@@ -13,11 +13,11 @@ from datetime import datetime
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import SECRET, Kind
-from workflows.children.controller import Controller, Keeps, Sweep
-from workflows.children.declared import Children
-from workflows.reconcile.decision import Act, Write, write
-from workflows.reconcile.observed import Seen, mention, reference_to
-from workflows.reconcile.ownership import Marks
+from workflows.children.controller import ControllerPolicy, Keeps, RemovalScope
+from workflows.children.declared import ChildDeclaration
+from workflows.reconcile.decision import Write, WriteOperation, write
+from workflows.reconcile.observed import Observed, mention, reference_to
+from workflows.reconcile.ownership import OwnershipMarks
 from workflows.reconcile.verdict import Verdict
 
 SWEPT_WITH = "c5c3.io/swept-with"
@@ -25,7 +25,7 @@ SWEPT_WITH = "c5c3.io/swept-with"
 
 
 @dataclass(frozen=True, kw_only=True)
-class Removing:
+class RemovalDecision:
     """The progress of a removal, and its next writes.
 
     left    describes what the removal still waits for. The removal is complete when this is empty
@@ -42,22 +42,22 @@ class Removing:
 
 
 def decide_removal(
-    declared: Sequence[Children],
-    marks: Marks,
+    declared: Sequence[ChildDeclaration],
+    marks: OwnershipMarks,
     plane: ControlPlane | None,
-    seen: Seen,
+    seen: Observed,
     keeps: Keeps = lambda _name: False,
     since: datetime | None = None,
-) -> Removing:
+) -> RemovalDecision:
     """Decides which of the order's children can be deleted now.
 
-    `declared` lists the kinds to remove, dependents first. `Sweep` describes the other arguments.
+    `declared` lists the kinds to remove, dependents first. `RemovalScope` describes the other arguments.
     """
-    controllers: dict[Kind, Controller] = {}
+    controllers: dict[Kind, ControllerPolicy] = {}
     for children in declared:
         controllers.setdefault(children.resource, children.controller)
     leaving = _children_to_remove(controllers, marks, seen, keeps)
-    sweep = Sweep(leaving=leaving, marks=marks, plane=plane, seen=seen, keeps=keeps, since=since)
+    sweep = RemovalScope(leaving=leaving, marks=marks, plane=plane, seen=seen, keeps=keeps, since=since)
     writes: list[Write] = []
     left: list[str] = []
     needed: set[str] = set()
@@ -84,10 +84,12 @@ def decide_removal(
         left.append(f"{mention(body)} to be removed ({controller.describe(child)})")
     # Without the ControlPlane, most controllers have lost their credentials, so waiting for them is pointless.
     can_finish = plane is not None or any(_controller_of(child, controllers).outlasts_plane for child in leaving)
-    return Removing(writes=tuple(writes), left=tuple(left), linger=bool(left) and can_finish)
+    return RemovalDecision(writes=tuple(writes), left=tuple(left), linger=bool(left) and can_finish)
 
 
-def _children_to_remove(kinds: Iterable[Kind], marks: Marks, seen: Seen, keeps: Keeps) -> tuple[Child, ...]:
+def _children_to_remove(
+    kinds: Iterable[Kind], marks: OwnershipMarks, seen: Observed, keeps: Keeps
+) -> tuple[Child, ...]:
     """Returns the children to remove, sorted by kind and name. That puts a child before its probes."""
     leaving = []
     for kind in kinds:
@@ -111,16 +113,16 @@ def _is_swept_with(child: Child, kind: Kind) -> bool:
     return serves == kind.kind
 
 
-def _controller_of(child: Child, controllers: Mapping[Kind, Controller]) -> Controller:
+def _controller_of(child: Child, controllers: Mapping[Kind, ControllerPolicy]) -> ControllerPolicy:
     return next(controller for kind, controller in controllers.items() if _is_swept_with(child, kind))
 
 
-def _is_delivered(child: Child, marks: Marks) -> bool:
+def _is_delivered(child: Child, marks: OwnershipMarks) -> bool:
     return child.kind == SECRET and (SECRET, child.metadata.name) in marks.also
 
 
-def _delete(child: Child, marks: Marks) -> Write:
+def _delete(child: Child, marks: OwnershipMarks) -> Write:
     log = ""
     if _is_delivered(child, marks) and child.metadata.finalizers:
         log = f"deletion of the delivered Secret is blocked by {', '.join(child.metadata.finalizers)}"
-    return write(Act.DELETE, reference_to(child), log=log)
+    return write(WriteOperation.DELETE, reference_to(child), log=log)

@@ -10,9 +10,9 @@ from enum import Enum
 from workflows.api.child import Child
 from workflows.api.kinds import SECRET
 from workflows.api.meta import find
-from workflows.reconcile.decision import Act, Write, write
-from workflows.reconcile.observed import Body, Seen, fingerprint, mention, reference_to
-from workflows.reconcile.ownership import Marks, describe_foreign_child, difference, includes
+from workflows.reconcile.decision import Write, WriteOperation, write
+from workflows.reconcile.observed import Body, Observed, fingerprint, mention, reference_to
+from workflows.reconcile.ownership import OwnershipMarks, describe_foreign_child, difference, includes
 
 
 class Phase(Enum):
@@ -40,10 +40,10 @@ class ChildState:
         return self.phase is Phase.READY
 
 
-def decide_declared(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
+def decide_declared(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState:
     """Checks that a child exists as declared. Its status is ignored."""
     child = seen.of(wanted)
-    apply = (write(Act.APPLY, wanted),)
+    apply = (write(WriteOperation.APPLY, wanted),)
     if child is None:
         return ChildState(phase=Phase.WAITING, message=f"{mention(wanted)} has not been created yet.", writes=apply)
     if unwritable := foreign_or_deleting(child, marks):
@@ -54,7 +54,7 @@ def decide_declared(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
     return ChildState(phase=Phase.READY, child=child)
 
 
-def foreign_or_deleting(child: Child, marks: Marks) -> ChildState | None:
+def foreign_or_deleting(child: Child, marks: OwnershipMarks) -> ChildState | None:
     """Returns the state of an object that must not be written, because it is foreign or being deleted. Else None."""
     meta = child.metadata
     if not marks.own(meta):
@@ -109,7 +109,7 @@ def writes_of(states: Sequence[ChildState]) -> tuple[Write, ...]:
 
 def applies(state: ChildState) -> bool:
     """True if the child is about to be created or updated."""
-    return any(write.act is Act.APPLY for write in state.writes)
+    return any(write.act is WriteOperation.APPLY for write in state.writes)
 
 
 def command_to_recreate(child: Child) -> str:

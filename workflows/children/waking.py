@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from workflows.api.child import Child
-from workflows.reconcile.decision import Act, Write, patch
-from workflows.reconcile.observed import Seen, reference_to
+from workflows.reconcile.decision import Write, WriteOperation, patch
+from workflows.reconcile.observed import Observed, reference_to
 from workflows.reconcile.times import parsed, rfc3339, share
 
 PAUSE = timedelta(seconds=30)
@@ -30,7 +30,7 @@ _NEW_PROBLEM_AFTER = timedelta(hours=3)
 
 
 @dataclass(frozen=True)
-class Attempts:
+class RetryAttempts:
     """Records in two annotations of a child how often the order has made the controller try again.
 
     time_key   the annotation with the time of the last attempt, RFC 3339 in UTC
@@ -47,7 +47,7 @@ class Attempts:
             return None
         return time
 
-    def is_due(self, child: Child, seen: Seen, failed_at: datetime | None = None) -> bool:
+    def is_due(self, child: Child, seen: Observed, failed_at: datetime | None = None) -> bool:
         """True if the next attempt is due: 30 to 60 seconds after the last one, or at once after a resync.
 
         failed_at  the time of an attempt that the controller has made by itself
@@ -79,15 +79,15 @@ class Attempts:
         return int(count) if re.fullmatch("[0-9]{1,6}", count) else 1
 
 
-WAKE_UPS = Attempts("c5c3.io/woken-at", "c5c3.io/wake-ups")
+WAKE_UPS = RetryAttempts("c5c3.io/woken-at", "c5c3.io/wake-ups")
 
 
 def wake(child: Child, now: datetime) -> Write:
     annotations = WAKE_UPS.with_another(child, now)
-    return patch(reference_to(child), {"metadata": {"annotations": annotations}}, act=Act.WAKE)
+    return patch(reference_to(child), {"metadata": {"annotations": annotations}}, act=WriteOperation.WAKE)
 
 
-def wake_if_due(child: Child, seen: Seen, failed_at: datetime | None) -> tuple[Write, ...]:
+def wake_if_due(child: Child, seen: Observed, failed_at: datetime | None) -> tuple[Write, ...]:
     """Returns the patch that makes a failing controller try the child again, or nothing if that is not due yet.
 
     failed_at  when the controller has failed on the child; None if it is not failing

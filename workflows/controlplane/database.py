@@ -18,8 +18,8 @@ from workflows.controlplane import reasons
 from workflows.delivery import database_engine
 from workflows.delivery.database_engine import Role
 from workflows.reconcile import settings
-from workflows.reconcile.decision import Act, Decision, write
-from workflows.reconcile.observed import Seen, mention
+from workflows.reconcile.decision import Decision, WriteOperation, write
+from workflows.reconcile.observed import Observed, mention
 from workflows.reconcile.verdict import Verdict, not_ready
 
 _TYPE = reasons.DB_CREDENTIALS_READY
@@ -71,7 +71,7 @@ def store_missing(plane: ControlPlane, unwritten: str) -> Verdict:
     return not_ready(_TYPE, reasons.WAITING_FOR_STORE, message.strip())
 
 
-def decide_certificate(plane: ControlPlane, seen: Seen) -> Decision:
+def decide_certificate(plane: ControlPlane, seen: Observed) -> Decision:
     """Requests the client certificate for OpenBao. The verdict is True once it has been issued."""
     if not database_engine.missing_client_keys(plane.namespace, seen):
         return Decision(verdict=onboarded(plane))
@@ -80,7 +80,7 @@ def decide_certificate(plane: ControlPlane, seen: Seen) -> Decision:
     message = f"Secret {plane.namespace}/{CLIENT} has not been issued yet; see {mention(body)} and its ClusterIssuer."
     waiting = Decision(verdict=not_ready(_TYPE, reasons.WAITING_FOR_CERTIFICATE, message), linger=True)
     if seen.of(body) is None:
-        return replace(waiting, writes=(write(Act.APPLY, body),))
+        return replace(waiting, writes=(write(WriteOperation.APPLY, body),))
     return waiting
 
 

@@ -1,7 +1,7 @@
 """Decides on `AdminCredentialReady`. A login is probed, recorded and given to K-ORC, and then the domain is imported.
 
-The record is the moment at which a login takes effect (`workflows.api.probed`). Until then K-ORC and the orders keep
-the former login. Neither an edit of the spec nor a failed probe changes that.
+The record is the moment at which a login takes effect (`workflows.api.probed_login`). Until then K-ORC and the orders
+keep the former login. Neither an edit of the spec nor a failed probe changes that.
 
 The record has the id of the role `admin`, which identifies the Keystone. While the plane has children, a login for
 another Keystone or another domain is not recorded. K-ORC would miss their resources there, and their deletion would
@@ -12,21 +12,21 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from workflows.api import probed
+from workflows.api import probed_login
 from workflows.api.controlplane import ACCEPT
 from workflows.api.kinds import SECRET
 from workflows.api.plane_spec import SecretKeyRef
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.children.state import decide_declared
 from workflows.controlplane import logins, manifests, probe, reasons
-from workflows.controlplane.probing import PATIENCE, Probing, while_probing, working
+from workflows.controlplane.probe_input import PATIENCE, AdminProbeInput, while_probing, working
 from workflows.keystone import korc
 from workflows.keystone.child import retry_latched
 from workflows.keystone.resync.probes import discard
 from workflows.logins.clouds import CACERT
-from workflows.reconcile.decision import Act, Decision, Write, write
+from workflows.reconcile.decision import Decision, Write, WriteOperation, write
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.observed import Seen, mention
+from workflows.reconcile.observed import Observed, mention
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 INTERVAL = timedelta(minutes=5)
@@ -35,7 +35,7 @@ INTERVAL = timedelta(minutes=5)
 _TYPE = reasons.ADMIN_CREDENTIAL_READY
 
 
-def decide_plane(probing: Probing, seen: Seen) -> Decision:
+def decide_plane(probing: AdminProbeInput, seen: Observed) -> Decision:
     """Returns the condition `AdminCredentialReady` and the next writes."""
     children = probing.children
     fault = logins.check_korcs_secrets(children, probing.for_korc, seen) or _check_domain(probing, seen)
@@ -68,14 +68,14 @@ def decide_plane(probing: Probing, seen: Seen) -> Decision:
     return _decide_domain(probing, seen)
 
 
-def decide_cleanup(probing: Probing, seen: Seen) -> Removing:
+def decide_cleanup(probing: AdminProbeInput, seen: Observed) -> RemovalDecision:
     """Deletes the probes after they have succeeded, and the Secrets from which earlier logins were probed."""
     children = probing.children
     writes = probe.remove_probes(children, seen)
 
     record = probing.record(seen)
     if record is None or seen.now - record.recorded_at < PATIENCE:
-        return Removing(writes=writes)  # a step of an order may still read the CA of the former login
+        return RemovalDecision(writes=writes)  # a step of an order may still read the CA of the former login
 
     prefix = manifests.probe_secret(children, "")["metadata"]["name"]
     in_use = {prefix + probing.digest, prefix + record.digest, *logins.secret_names(probing.plane)}
@@ -83,20 +83,20 @@ def decide_cleanup(probing: Probing, seen: Seen) -> Removing:
         meta = secret.metadata
         if meta.name.startswith(prefix) and meta.name not in in_use and children.marks.own(meta):
             writes += discard(secret, seen)
-    return Removing(writes=writes)
+    return RemovalDecision(writes=writes)
 
 
 # -- the Keystone -----------------------------------------------------------------------------------------------------
 
 
-def _is_another_keystone(probing: Probing, keystone_id: str, seen: Seen) -> bool:
+def _is_another_keystone(probing: AdminProbeInput, keystone_id: str, seen: Observed) -> bool:
     record = probing.record(seen)
     if record is None:
         return probing.has_moved  # after an upgrade or a restore, only the URL can show it
     return record.keystone_id != keystone_id
 
 
-def _describe_another_keystone(probing: Probing, keystone_id: str, seen: Seen) -> str:
+def _describe_another_keystone(probing: AdminProbeInput, keystone_id: str, seen: Observed) -> str:
     plane = probing.plane
     record = probing.record(seen)
     if record is None:
@@ -117,14 +117,14 @@ def _describe_another_keystone(probing: Probing, keystone_id: str, seen: Seen) -
     )
 
 
-def _recording(probing: Probing, keystone_id: str, seen: Seen) -> Write:
+def _recording(probing: AdminProbeInput, keystone_id: str, seen: Observed) -> Write:
     """Returns the write that records the probed login, which makes it take effect."""
     plane = probing.plane
     authority = SecretKeyRef()
     if CACERT in probing.for_probe:
         secret = manifests.probe_secret(probing.children, probing.digest)
         authority = SecretKeyRef(name=secret["metadata"]["name"], key=CACERT)
-    record = probed.ProbedLogin(
+    record = probed_login.ProbedLogin(
         digest=probing.digest,
         keystone_id=keystone_id,
         recorded_at=seen.now,
@@ -133,13 +133,17 @@ def _recording(probing: Probing, keystone_id: str, seen: Seen) -> Write:
         external=plane.spec.services.keystone.external.model_copy(update={"ca_bundle_secret_ref": authority}),
         admin_credential=plane.spec.korc.admin_credential,
     )
-    return write(Act.APPLY, manifests.record(probing.children, record), log="switched to the verified admin credential")
+    return write(
+        WriteOperation.APPLY,
+        manifests.record(probing.children, record),
+        log="switched to the verified admin credential",
+    )
 
 
 # -- the domain -------------------------------------------------------------------------------------------------------
 
 
-def _check_domain(probing: Probing, seen: Seen) -> Verdict | None:
+def _check_domain(probing: AdminProbeInput, seen: Observed) -> Verdict | None:
     """Refuses a change of `domainName`. The probe would miss it, because an application credential names no domain."""
     plane = probing.plane
     former = _former_domain(probing, seen)
@@ -153,7 +157,7 @@ def _check_domain(probing: Probing, seen: Seen) -> Verdict | None:
     return not_ready(_TYPE, reasons.DOMAIN_MISMATCH, message, REFRESH_SECONDS)
 
 
-def _former_domain(probing: Probing, seen: Seen) -> str:
+def _former_domain(probing: AdminProbeInput, seen: Observed) -> str:
     """Returns the name of the admin domain that the plane has been using. Empty if the spec may still change it."""
     domain = seen.of(manifests.domain(probing.children))
     if domain is not None:
@@ -164,17 +168,17 @@ def _former_domain(probing: Probing, seen: Seen) -> str:
     record = probing.record(seen)
     if record is None or not probing.has_children:
         return ""
-    return probed.as_probed(probing.plane, record).admin_domain
+    return probed_login.as_probed(probing.plane, record).admin_domain
 
 
-def _forget_domain(probing: Probing, seen: Seen) -> tuple[Write, ...]:
+def _forget_domain(probing: AdminProbeInput, seen: Observed) -> tuple[Write, ...]:
     """Deletes the import of the domain, which has the domain's id in the former Keystone."""
     if probing.has_children:
         return ()  # K-ORC would not release the import while children refer to it
-    return (write(Act.DELETE, manifests.domain(probing.children)),)
+    return (write(WriteOperation.DELETE, manifests.domain(probing.children)),)
 
 
-def _decide_domain(probing: Probing, seen: Seen) -> Decision:
+def _decide_domain(probing: AdminProbeInput, seen: Observed) -> Decision:
     """Imports the admin's domain, and returns the True condition once that import is Available."""
     children = probing.children
     body = manifests.domain(children)

@@ -26,9 +26,9 @@ from workflows.controlplane import manifests, reasons
 from workflows.delivery.secret import applied_keys
 from workflows.logins import clouds
 from workflows.logins.delivery import no_authority
-from workflows.reconcile.decision import Act, Write, write
+from workflows.reconcile.decision import Write, WriteOperation, write
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.observed import Body, Seen, fingerprint, mention
+from workflows.reconcile.observed import Body, Observed, fingerprint, mention
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.settings import plane_update
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
@@ -143,7 +143,7 @@ def lacks_plane_url(plane: ControlPlane, document: str) -> bool:
     return bool(urls) and _unversioned(plane.auth_url) not in urls
 
 
-def check_korcs_secrets(children: Manifests, content: Mapping[str, str], seen: Seen) -> Verdict | None:
+def check_korcs_secrets(children: Manifests, content: Mapping[str, str], seen: Observed) -> Verdict | None:
     """Returns a False condition if one of K-ORC's Secrets is being deleted, or is foreign and has another login.
 
     content  the fingerprint of each value that the Secrets should have
@@ -160,18 +160,18 @@ def check_korcs_secrets(children: Manifests, content: Mapping[str, str], seen: S
 
 
 def secret_writes(
-    children: Manifests, bodies: tuple[Body, ...], content: Mapping[str, str], seen: Seen
+    children: Manifests, bodies: tuple[Body, ...], content: Mapping[str, str], seen: Observed
 ) -> tuple[Write, ...]:
     """Returns the writes that give these Secrets the content. A Secret that is not the plane's own is skipped."""
     writes = []
     for body in bodies:
         live = seen.of(body)
         if live is None:
-            writes.append(write(Act.APPLY, body))
+            writes.append(write(WriteOperation.APPLY, body))
         elif children.marks.own(live.metadata):
             has_content = includes(live.data, content) and applied_keys(live.metadata) <= content.keys()
             if not has_content or not as_declared(live, body):
-                writes.append(write(Act.APPLY, body))
+                writes.append(write(WriteOperation.APPLY, body))
     return tuple(writes)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from workflows.api import probed
+from workflows.api import probed_login
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
     CERTIFICATE,
@@ -21,7 +21,7 @@ from workflows.children.manifests import Manifests
 from workflows.keystone import lookup
 from workflows.keystone.manifests import imported
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.ownership import OwnershipMarks
 
 NAME_LABEL = PLANE_NAME
 NAMESPACE_LABEL = PLANE_NAMESPACE
@@ -37,14 +37,14 @@ NO_ROLE = "c5c3" * 8
 _STORE_KINDS = {kind.kind: kind for kind in (SERVICE_ACCOUNT, CERTIFICATE, SECRET_STORE)}
 
 
-class _PlaneMarks(Marks):
+class _PlaneMarks(OwnershipMarks):
     """Recognises a plane's objects by their labels alone. One without them is a person's, whatever its owners."""
 
     def own(self, meta: Meta) -> bool:
         return self.labels.items() <= meta.labels.items()
 
 
-def marks(plane: OrderRef, _uid: str) -> Marks:
+def marks(plane: OrderRef, _uid: str) -> OwnershipMarks:
     """Returns the marks of the plane's objects. They have no uid, so a plane that is created again finds them."""
     return _PlaneMarks(labels={NAME_LABEL: plane.name, NAMESPACE_LABEL: plane.namespace}, prefix=f"{plane.name}-")
 
@@ -93,10 +93,10 @@ def probe_by_name(children: Manifests, digest: str = "") -> dict[str, Any]:
     return _probe(children, "admin-role", digest, {"filter": {"name": "admin"}})
 
 
-def record(children: Manifests, login: probed.ProbedLogin | None = None) -> dict[str, Any]:
+def record(children: Manifests, login: probed_login.ProbedLogin | None = None) -> dict[str, Any]:
     """Returns the Lease that records the login which last passed its probe."""
     text = login.model_dump_json(by_alias=True) if login else ""
-    return children.child(LEASE, probed.SUFFIX, {probed.RECORD: text})
+    return children.child(LEASE, probed_login.SUFFIX, {probed_login.RECORD: text})
 
 
 def refusal_record(children: Manifests, digest: str = "", message: str = "") -> dict[str, Any]:
@@ -104,7 +104,7 @@ def refusal_record(children: Manifests, digest: str = "", message: str = "") -> 
     return children.child(LEASE, "refused-login", {LOGIN: digest, REFUSAL: message})
 
 
-def stores(plane: ControlPlane, marks: Marks, openbao_url: str) -> list[dict[str, Any]]:
+def stores(plane: ControlPlane, marks: OwnershipMarks, openbao_url: str) -> list[dict[str, Any]]:
     """Returns the objects of a secret store for the plane's namespace and for each that may register services."""
     if not openbao_url or plane.spec.secret_store_ref.name:
         return []  # the platform team provides the store

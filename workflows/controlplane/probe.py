@@ -18,18 +18,18 @@ from workflows.children.manifests import Manifests
 from workflows.children.state import foreign_or_deleting
 from workflows.controlplane import logins, manifests, reasons
 from workflows.controlplane.manifests import LOGIN
-from workflows.controlplane.probing import PATIENCE, Probing, last_success_holds, while_probing, working
+from workflows.controlplane.probe_input import PATIENCE, AdminProbeInput, last_success_holds, while_probing, working
 from workflows.keystone import korc
 from workflows.keystone.resync.probes import discard, discard_all
-from workflows.reconcile.decision import Act, Decision, Write, write
-from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.decision import Decision, Write, WriteOperation, write
+from workflows.reconcile.observed import Body, Observed, mention
 from workflows.reconcile.settings import plane_update
 from workflows.reconcile.verdict import WAIT_SECONDS, Verdict, not_ready
 
 _TYPE = reasons.ADMIN_CREDENTIAL_READY
 
 
-def keystone_id(probing: Probing, seen: Seen) -> str:
+def keystone_id(probing: AdminProbeInput, seen: Observed) -> str:
     """Returns the id of the role `admin` once an import with this login has found it, or else an empty string."""
     for probe in _own_probes(probing.children, seen):
         if probe.status.id and not probe.deleting and probe.metadata.annotations.get(LOGIN) == probing.digest:
@@ -37,13 +37,13 @@ def keystone_id(probing: Probing, seen: Seen) -> str:
     return ""
 
 
-def is_refused(probing: Probing, seen: Seen) -> bool:
+def is_refused(probing: AdminProbeInput, seen: Observed) -> bool:
     """True if Keystone's refusal of this login is recorded."""
     refusal = seen.of(manifests.refusal_record(probing.children))
     return refusal is not None and refusal.metadata.annotations.get(LOGIN) == probing.digest
 
 
-def decide_pending(probing: Probing, seen: Seen) -> Decision:
+def decide_pending(probing: AdminProbeInput, seen: Observed) -> Decision:
     """Returns the condition and the next writes while no import has found an id."""
     children = probing.children
     if is_refused(probing, seen):
@@ -67,7 +67,7 @@ def decide_pending(probing: Probing, seen: Seen) -> Decision:
     return _failing(probing, by_name, seen, korc.ENDPOINT_UNREACHABLE, message)
 
 
-def until_next_probe(probing: Probing, probe: Body, seen: Seen, reason: str, message: str) -> Decision:
+def until_next_probe(probing: AdminProbeInput, probe: Body, seen: Observed, reason: str, message: str) -> Decision:
     """Returns a False condition. Once `probe` is a minute old, it also deletes all probes, so that new ones follow.
 
     New probes are quicker than K-ORC's own retries, whose pauses grow to 1,000 seconds.
@@ -83,22 +83,22 @@ def until_next_probe(probing: Probing, probe: Body, seen: Seen, reason: str, mes
     return Decision(verdict=verdict)
 
 
-def _end_of_patience(body: Body, seen: Seen) -> datetime:
+def _end_of_patience(body: Body, seen: Observed) -> datetime:
     probe = seen.of(body)
     created_at = probe.metadata.creation_timestamp if probe else None
     return (created_at or seen.now) + PATIENCE
 
 
-def remove_probes(children: Manifests, seen: Seen) -> tuple[Write, ...]:
+def remove_probes(children: Manifests, seen: Observed) -> tuple[Write, ...]:
     return discard_all(_own_probes(children, seen), seen)
 
 
-def _own_probes(children: Manifests, seen: Seen) -> list[Child]:
+def _own_probes(children: Manifests, seen: Observed) -> list[Child]:
     probes = (seen.of(body) for body in (manifests.probe(children), manifests.probe_by_name(children)))
     return [probe for probe in probes if probe is not None and children.marks.own(probe.metadata)]
 
 
-def _write_probes_secret(probing: Probing, seen: Seen) -> Decision | None:
+def _write_probes_secret(probing: AdminProbeInput, seen: Observed) -> Decision | None:
     """Writes the Secret from which the login is probed. Returns None once it has the login."""
     children = probing.children
     body = manifests.probe_secret(children, probing.digest)
@@ -114,12 +114,12 @@ def _write_probes_secret(probing: Probing, seen: Seen) -> Decision | None:
     return None
 
 
-def _wait_for_import(probing: Probing, body: Body, seen: Seen) -> Decision | None:
+def _wait_for_import(probing: AdminProbeInput, body: Body, seen: Observed) -> Decision | None:
     """Creates the import and reports its wait or failure. Returns None once Keystone has answered "not found"."""
     children = probing.children
     probe = seen.of(body)
     if probe is None:
-        return while_probing(probing, seen, f"Creating {mention(body)}.", write(Act.CREATE, body))
+        return while_probing(probing, seen, f"Creating {mention(body)}.", write(WriteOperation.CREATE, body))
     if obstacle := foreign_or_deleting(probe, children.marks):
         writes = discard(probe, seen) if children.marks.own(probe.metadata) else ()
         return while_probing(probing, seen, obstacle.message, *writes)
@@ -129,16 +129,16 @@ def _wait_for_import(probing: Probing, body: Body, seen: Seen) -> Decision | Non
     report = korc.latest_message(probe)
     if korc.login_refused(probe) and probing.has_password:
         refusal = manifests.refusal_record(children, probing.digest, report)
-        recording = write(Act.APPLY, refusal, log="Keystone rejected the admin credential")
+        recording = write(WriteOperation.APPLY, refusal, log="Keystone rejected the admin credential")
         return Decision(verdict=_refused(probing), writes=(recording,))
     if korc.is_retrying(probe):
         return _failing(probing, body, seen, *_cause(probing, probe))
-    if korc.read_probe(probe) is korc.Probe.PENDING:
+    if korc.read_probe(probe) is korc.ImportResult.PENDING:
         return while_probing(probing, seen, f"{mention(body)} is verifying the admin credential: {report}")
     return None
 
 
-def _failing(probing: Probing, body: Body, seen: Seen, reason: str, message: str) -> Decision:
+def _failing(probing: AdminProbeInput, body: Body, seen: Observed, reason: str, message: str) -> Decision:
     """Reports a failed probe as False, but only after a minute if the condition is True now.
 
     The delay bridges a short outage, because a False condition stops all orders of the plane.
@@ -148,7 +148,7 @@ def _failing(probing: Probing, body: Body, seen: Seen, reason: str, message: str
     return until_next_probe(probing, body, seen, reason, message)
 
 
-def _cause(probing: Probing, probe: Child) -> tuple[str, str]:
+def _cause(probing: AdminProbeInput, probe: Child) -> tuple[str, str]:
     """Returns reason and message for a probe that has failed, and that K-ORC tries again."""
     plane = probing.plane
     report = korc.latest_message(probe)
@@ -175,7 +175,7 @@ def _cause(probing: Probing, probe: Child) -> tuple[str, str]:
     return korc.classify_wait(plane, [probe]) or (reasons.WAITING_FOR_KORC, f"{plane.auth_url}: {report}")
 
 
-def _refused(probing: Probing) -> Verdict:
+def _refused(probing: AdminProbeInput) -> Verdict:
     plane = probing.plane
     message = (
         f"Keystone rejected the password of {plane.admin_user!r}. The operator does not retry, because that could lock"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from workflows.api import controlplane, probed
+from workflows.api import controlplane, probed_login
 
 ADMIN_CREDENTIAL_READY = controlplane.ADMIN_CREDENTIAL_READY
 """The condition, and its reason while it is True."""
@@ -11,7 +11,7 @@ DUPLICATE = "DuplicateControlPlane"
 REFERENCE_RUNNING = "ReferenceOperatorRunning"
 WAITING_FOR_LOGIN = "WaitingForCloudsYaml"
 LOGIN_ERROR = "CloudsYamlError"
-WAITING_FOR_KORC = probed.WAITING_FOR_KORC
+WAITING_FOR_KORC = probed_login.WAITING_FOR_KORC
 DOMAIN_MISMATCH = "DomainMismatch"
 KEYSTONE_MISMATCH = "KeystoneMismatch"
 

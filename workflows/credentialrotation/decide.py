@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from workflows.api.meta import find
 from workflows.api.orders.credentialrotation import CredentialRotationSpec, CredentialRotationStatus
 from workflows.credentialrotation import reasons
-from workflows.credentialrotation.targets import Target, false_verdict
+from workflows.credentialrotation.targets import RotationTarget, false_verdict
 from workflows.reconcile.verdict import Verdict
 
 
@@ -31,7 +31,7 @@ class RotationDecision:
 
 
 def decide(
-    spec: CredentialRotationSpec, generation: int, status: CredentialRotationStatus, target: Target
+    spec: CredentialRotationSpec, generation: int, status: CredentialRotationStatus, target: RotationTarget
 ) -> RotationDecision:
     """Returns the condition, and whether to request the rotation now. `generation` is `metadata.generation`."""
     if spec.bootstrap:
@@ -49,7 +49,7 @@ def decide(
     return _waiting(target, target.current, request=True)
 
 
-def _after_request(status: CredentialRotationStatus, target: Target) -> RotationDecision:
+def _after_request(status: CredentialRotationStatus, target: RotationTarget) -> RotationDecision:
     """Decides on a `reMint` that has begun: it is finished, is blocked, or still waits for the new credential.
 
     It has begun if the status records the present `metadata.generation` as the last one that was triggered.
@@ -75,12 +75,12 @@ def _after_request(status: CredentialRotationStatus, target: Target) -> Rotation
     return _waiting(target, status.replaces, request=old_is_in_use and not had_effect)
 
 
-def _waiting(target: Target, replaces: str, *, request: bool) -> RotationDecision:
+def _waiting(target: RotationTarget, replaces: str, *, request: bool) -> RotationDecision:
     message = f"{target.title} is being replaced. {target.cause}".strip()
     return RotationDecision(false_verdict(reasons.WAITING, message), replaces, request)
 
 
-def _replaced(target: Target) -> RotationDecision:
+def _replaced(target: RotationTarget) -> RotationDecision:
     message = (
         f"{target.title} has been replaced. This CredentialRotation has no further effect until its spec is edited."
         " Recreating it triggers another rotation, so if a GitOps tool manages it, remove it from Git before you"

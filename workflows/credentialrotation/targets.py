@@ -14,7 +14,7 @@ from workflows.keystone import korc
 from workflows.logins.generations import failed
 from workflows.reconcile import gates
 from workflows.reconcile.observed import Body
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.ownership import OwnershipMarks
 from workflows.reconcile.verdict import Verdict, not_ready
 
 ADMIN_MARKS = ("cobaltcore.c5c3.io/admin-password-hash", "forge.c5c3.io/admin-password-hash")
@@ -22,7 +22,7 @@ ADMIN_MARKS = ("cobaltcore.c5c3.io/admin-password-hash", "forge.c5c3.io/admin-pa
 
 
 @dataclass(frozen=True, kw_only=True)
-class Target:
+class RotationTarget:
     """The credential that a CredentialRotation names.
 
     title    names it at the start of a sentence
@@ -73,7 +73,7 @@ def admin_credential_name(plane: ControlPlane) -> str:
     return f"{plane.metadata.name}-admin-app-credential"
 
 
-def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -> Target:
+def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -> RotationTarget:
     """Describes the application credential with which CobaltCore's K-ORC logs in as the plane's admin.
 
     live    its K-ORC ApplicationCredential
@@ -89,7 +89,7 @@ def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -
                 " CredentialRotation."
             )
         missing = false_verdict(reasons.WAITING_FOR_CREDENTIAL, message)
-        return Target(title=title, current="", works=False, missing=missing, cause=message)
+        return RotationTarget(title=title, current="", works=False, missing=missing, cause=message)
     blocker = None
     if live.deleting:
         blocker = false_verdict(reasons.WAITING_FOR_CREDENTIAL, f"{title} is being deleted.")
@@ -97,7 +97,7 @@ def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -
         blocker = false_verdict(
             reasons.WAITING_FOR_CREDENTIAL, f"ControlPlane {plane.key} does not report KORCReady=True."
         )
-    return Target(
+    return RotationTarget(
         title=title,
         current=live.metadata.uid,
         works=korc.available(live) and not live.deleting,
@@ -108,8 +108,8 @@ def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -
 
 
 def account(
-    service: Body, plane: ControlPlane, marks: Marks, user: Child | None, credentials: Mapping[int, Child]
-) -> Target | Verdict:
+    service: Body, plane: ControlPlane, marks: OwnershipMarks, user: Child | None, credentials: Mapping[int, Child]
+) -> RotationTarget | Verdict:
     """Describes the password or application credential that a KeystoneService delivers.
 
     user         its K-ORC User, or a foreign object of that name
@@ -142,7 +142,7 @@ def account(
         blocker = false_verdict(gate.reason, gate.message)
     elif not generation:
         blocker = not_made_yet
-    return Target(
+    return RotationTarget(
         title=f"The {noun} of KeystoneService {key}",
         current=str(generation or ""),
         state=state,

@@ -9,14 +9,14 @@ from typing import Any
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
-from workflows.reconcile.gates import Gate, assignment
+from workflows.reconcile.gates import GateFailure, assignment
 from workflows.reconcile.order import OrderRef
 
 Location = tuple[str, str, str]
 """Cluster, namespace and name of an object. The management cluster's name is empty."""
 
 
-class Awaited(Enum):
+class AwaitedDependency(Enum):
     """What an order can wait for, apart from its plane, its children and the orders that it refers to."""
 
     NAME = "an order of the plane is deleted that has one of its `Identity.names`"
@@ -35,7 +35,7 @@ class Server:
 
 
 @dataclass(frozen=True, kw_only=True)
-class PlaneUse:
+class PlaneRequirements:
     """Declares which parts of its ControlPlane a kind depends on, and which gates the plane has to pass.
 
     consent      the first gate, which checks the namespace assignment. An order that fails it is frozen
@@ -49,12 +49,12 @@ class PlaneUse:
     awaits       the reasons with which an order waits for each dependency. The watcher ends these waits
     """
 
-    consent: Callable[[OrderRef, str, ControlPlane | None], Gate | None] = assignment
-    gates: tuple[Callable[[ControlPlane], Gate | None], ...] = ()
+    consent: Callable[[OrderRef, str, ControlPlane | None], GateFailure | None] = assignment
+    gates: tuple[Callable[[ControlPlane], GateFailure | None], ...] = ()
     ignores: tuple[str, ...] = ()
     remote_only: tuple[str, ...] = ()
     reads_roles: bool = False
     secrets: Callable[[ControlPlane], Iterable[Location]] = lambda _plane: ()
     follows: Mapping[Kind, Callable[[ControlPlane], Iterable[Location]]] = field(default_factory=dict)
     nested: Mapping[Kind, Callable[[Mapping[str, Any]], Iterable[str]]] = field(default_factory=dict)
-    awaits: Mapping[Awaited | Server, tuple[str, ...]] = field(default_factory=dict)
+    awaits: Mapping[AwaitedDependency | Server, tuple[str, ...]] = field(default_factory=dict)

@@ -20,11 +20,11 @@ from workflows.api.kinds import PUSH_SECRET, SECRET
 from workflows.api.meta import Condition, is_true
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, decide_declared
-from workflows.delivery import pending, secret
+from workflows.delivery import pending_backup, secret
 from workflows.delivery.external_secrets import push_spec, ready_detail, source_deleted
 from workflows.delivery.secret import WantedSecret, decide_secret, delivered_secret
-from workflows.reconcile.decision import Act, Decision, Write, annotate, patch, write
-from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.decision import Decision, Write, WriteOperation, annotate, patch, write
+from workflows.reconcile.observed import Body, Observed, mention
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Verdict, not_ready
@@ -38,7 +38,7 @@ DELIVERY_ERROR = "DeliveryError"
 
 
 @dataclass(frozen=True)
-class Layout:
+class SecretLayout:
     """Describes the Secret that a kind delivers, and its backup.
 
     keys        the keys of the source Secret that are delivered
@@ -69,7 +69,7 @@ class Delivery:
     obstacle    why the PushSecret must not be written now, or an empty string
     """
 
-    layout: Layout
+    layout: SecretLayout
     inputs: StepInput
     children: Manifests
     content: Mapping[str, str]
@@ -106,7 +106,7 @@ class Delivery:
         return {**self.children.child(PUSH_SECRET, "backup", annotations), "spec": spec}
 
 
-def decide_delivery(delivery: Delivery, seen: Seen) -> Decision:
+def decide_delivery(delivery: Delivery, seen: Observed) -> Decision:
     """Returns `DeliveryReady` and the next write. The first object that is not up to date decides."""
     if decision := _check_source(delivery, seen):
         return decision
@@ -115,49 +115,50 @@ def decide_delivery(delivery: Delivery, seen: Seen) -> Decision:
     if decision := _check_secret(delivery, seen):
         return decision
     if _is_backup_pending(delivery, seen):
-        removal = patch(delivery.source, {"metadata": {"annotations": {pending.ANNOTATION: None}}})
+        removal = patch(delivery.source, {"metadata": {"annotations": {pending_backup.ANNOTATION: None}}})
         return replace(_delivered(delivery), writes=(removal,))
     return _delivered(delivery)
 
 
 def lacks_only_backup(condition: Condition) -> bool:
     """True if the condition reports that the current credential was delivered before its backup."""
-    return condition.reason == BACKUP_NOT_SYNCED and pending.REMARK in condition.message
+    return condition.reason == BACKUP_NOT_SYNCED and pending_backup.REMARK in condition.message
 
 
-def _before_backup(delivery: Delivery, unsynced: Decision, seen: Seen) -> Decision:
+def _before_backup(delivery: Delivery, unsynced: Decision, seen: Observed) -> Decision:
     """Decides while OpenBao lacks the current credential. `unsynced` is the decision on the PushSecret."""
     if not delivery.inputs.order.status.get("secretName"):
         return unsynced  # a first delivery always waits
     if not _is_backup_pending(delivery, seen):
         if delivery.deadline is None or seen.now < delivery.deadline:
             return replace(unsynced, verdict=unsynced.verdict.model_copy(update={"until": delivery.deadline}))
-        return replace(unsynced, writes=(annotate(delivery.source, pending.ANNOTATION, "true"),))
+        return replace(unsynced, writes=(annotate(delivery.source, pending_backup.ANNOTATION, "true"),))
     if decision := _check_secret(delivery, seen):
         return decision
-    message = f"{mention(delivery.delivered)} {pending.REMARK} {unsynced.verdict.message}"
+    message = f"{mention(delivery.delivered)} {pending_backup.REMARK} {unsynced.verdict.message}"
     verdict = unsynced.verdict.model_copy(update={"message": message})
     return replace(unsynced, verdict=verdict, fields=_delivered(delivery).fields)
 
 
-def _is_backup_pending(delivery: Delivery, seen: Seen) -> bool:
+def _is_backup_pending(delivery: Delivery, seen: Observed) -> bool:
     """True if a delivery has skipped its backup, and no backup has succeeded since."""
     live = seen.of(delivery.source)
-    return live is not None and pending.ANNOTATION in live.metadata.annotations
+    return live is not None and pending_backup.ANNOTATION in live.metadata.annotations
 
 
-def _check_source(delivery: Delivery, seen: Seen) -> Decision | None:
+def _check_source(delivery: Delivery, seen: Observed) -> Decision | None:
     state = decide_declared(delivery.source, delivery.children.marks, seen)
     if not state.ready or state.child is None:
         return _not_ready(state)
     if not includes(state.child.data, delivery.content):
         return _unsynced(
-            f"{mention(delivery.source)} is out of date and is being updated.", write(Act.APPLY, delivery.source)
+            f"{mention(delivery.source)} is out of date and is being updated.",
+            write(WriteOperation.APPLY, delivery.source),
         )
     return None
 
 
-def _check_backup(delivery: Delivery, seen: Seen) -> Decision | None:
+def _check_backup(delivery: Delivery, seen: Observed) -> Decision | None:
     if not delivery.backs_up:
         return None
     if delivery.obstacle:
@@ -173,7 +174,7 @@ def _check_backup(delivery: Delivery, seen: Seen) -> Decision | None:
 
     message = f"{mention(push)} has not pushed the current credential to OpenBao yet{ready_detail(live)}"
     if source_deleted(live):  # this PushSecret never pushes again, so a new one replaces it
-        return _unsynced(message, write(Act.DELETE, push, exact=True))
+        return _unsynced(message, write(WriteOperation.DELETE, push, exact=True))
     has_synced_since = live.status.synced_resource_version not in ("", synced_before)
     if has_synced_since and is_true(live.status.conditions, "Ready"):
         return None
@@ -190,7 +191,7 @@ def _synced_before(push: Child | None, stem: str, digest: str) -> str:
     return push.status.synced_resource_version  # the credential is new, so all that was synced so far is older
 
 
-def _check_secret(delivery: Delivery, seen: Seen) -> Decision | None:
+def _check_secret(delivery: Delivery, seen: Observed) -> Decision | None:
     wanted = WantedSecret(
         order=delivery.inputs.ref,
         marks=delivery.children.marks,

@@ -67,7 +67,7 @@ class ServerAddress(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Tenant:
+class DatabaseTenant:
     """The database of one plane: where Keystone's MariaDB is, and what may be issued on its connection.
 
     address  of the Service that leads to the primary
@@ -146,7 +146,7 @@ def tenant_of(
     ca_secret: Mapping[str, Any] | None,
     address: str | None = None,
     server_addresses: Sequence[str] = (),
-) -> Tenant:
+) -> DatabaseTenant:
     """Returns the plane's database as OpenBao connects to it. Raises InvalidSetup if the arguments do not fit.
 
     ca_secret         the Secret that `ca_secret_name` names, if any
@@ -157,7 +157,7 @@ def tenant_of(
     name = database.cluster_ref.name
     namespace = plane.keystone_namespace
     service = mariadb.service(name, namespace, mariadb_spec)
-    return Tenant(
+    return DatabaseTenant(
         plane_namespace=plane.namespace,
         keystone_namespace=namespace,
         address=address or str(service),

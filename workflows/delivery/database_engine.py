@@ -10,7 +10,7 @@ from typing import Any
 
 from workflows.api.kinds import CERTIFICATE, SECRET
 from workflows.api.openbao import CLIENT, CLIENT_KEYS
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 
 _MAX_COMMON_NAME = 64
 """X.509's limit; cert-manager refuses a longer one."""
@@ -38,7 +38,7 @@ def client_secret(plane_namespace: str) -> dict[str, Any]:
     return {"kind": SECRET, "metadata": {"name": CLIENT, "namespace": plane_namespace}}
 
 
-def missing_client_keys(plane_namespace: str, seen: Seen) -> list[str]:
+def missing_client_keys(plane_namespace: str, seen: Observed) -> list[str]:
     """Returns the keys that the client certificate's Secret lacks. The list is empty once it has been issued."""
     secret = seen.of(client_secret(plane_namespace))
     values = secret.data if secret else {}

@@ -7,7 +7,7 @@ the delivered Secret, so a rotation that was cut off continues.
 
 After a leak, the generations up to `revoked` get no grace period. The status has that number once they have ended.
 
-A kind subclasses `Overlap` with the kind of its children, and overrides what their controller can report.
+A kind subclasses `OverlappingRotation` with the kind of its children, and overrides what their controller can report.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import SECRET, Kind
 from workflows.api.rotation import CredentialStatus, Schedule
 from workflows.children.manifests import Manifests
-from workflows.reconcile.observed import Body, Seen, fingerprint
+from workflows.reconcile.observed import Body, Observed, fingerprint
 from workflows.reconcile.times import nearest
 
 CREDENTIAL = "credential-v"
@@ -32,7 +32,7 @@ RESTORED = "c5c3.io/restored"
 
 
 @dataclass(frozen=True, kw_only=True)
-class Terms:
+class RotationTerms:
     """The parts of an order that govern its rotation.
 
     delivered  the Secret in the order's namespace, which clients read
@@ -47,7 +47,7 @@ class Terms:
 
 
 @dataclass(frozen=True)
-class Overlap:
+class OverlappingRotation:
     """Answers questions about an order's generations, from its status and its children. Generation 0 means "none".
 
     A subclass sets:
@@ -63,9 +63,9 @@ class Overlap:
     id_key: ClassVar[str]
     value_key: ClassVar[str]
 
-    terms: Terms
+    terms: RotationTerms
     status: CredentialStatus
-    seen: Seen
+    seen: Observed
 
     def id_of(self, number: int) -> str:
         """Returns the id or user name with which clients log in. It is empty until the controller reports it."""

@@ -10,20 +10,20 @@ from datetime import datetime, timedelta
 
 from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET
-from workflows.children.controller import Retrying, Sweep
-from workflows.children.declared import Children
+from workflows.children.controller import RemovalScope, RetryingControllerPolicy
+from workflows.children.declared import ChildDeclaration
 from workflows.children.state import ChildState, Phase
 from workflows.delivery import store
-from workflows.reconcile.decision import Act, Write, patch
-from workflows.reconcile.observed import Key, Seen, reference_to
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.decision import Write, WriteOperation, patch
+from workflows.reconcile.observed import ObjectKey, Observed, reference_to
+from workflows.reconcile.ownership import OwnershipMarks
 
 STORE_GRACE = timedelta(seconds=30)
 """How long a PushSecret's deletion may take before its store is checked. A missing store may be recreated by then."""
 
 
-class _Pushes(Retrying):
-    def may_delete(self, child: Child, sweep: Sweep) -> ChildState:
+class _PushSecretPolicy(RetryingControllerPolicy):
+    def may_delete(self, child: Child, sweep: RemovalScope) -> ChildState:
         if sweep.plane is None:
             return ChildState(phase=Phase.READY)  # no later reconciliation would delete the PushSecret
         return store.decide_restored(child)
@@ -34,21 +34,21 @@ class _Pushes(Retrying):
             return child.metadata.creation_timestamp
         return super().failed_at(child)
 
-    def while_deleting(self, child: Child, sweep: Sweep) -> tuple[Write, ...]:
+    def while_deleting(self, child: Child, sweep: RemovalScope) -> tuple[Write, ...]:
         body = reference_to(child)
-        if not (store.deletes_copy(child) and Key.of(body) in sweep.seen.stranded):
+        if not (store.deletes_copy(child) and ObjectKey.of(body) in sweep.seen.stranded):
             return ()
         log = "unblocked the deletion of a PushSecret whose store no longer exists; its data remains in OpenBao"
-        return (patch(body, {"spec": {"deletionPolicy": "None"}}, act=Act.DETACH, log=log),)
+        return (patch(body, {"spec": {"deletionPolicy": "None"}}, act=WriteOperation.DETACH, log=log),)
 
 
-EXTERNAL_SECRETS = Retrying("External Secrets")
-PUSHES = _Pushes(EXTERNAL_SECRETS.name, outlasts_plane=True)
-BACKUPS = Children(PUSH_SECRET, controller=PUSHES, optional=True)
+EXTERNAL_SECRETS = RetryingControllerPolicy("External Secrets")
+PUSHES = _PushSecretPolicy(EXTERNAL_SECRETS.name, outlasts_plane=True)
+BACKUPS = ChildDeclaration(PUSH_SECRET, controller=PUSHES, optional=True)
 """Declares the PushSecret that backs up a delivery (`workflows.delivery.backup`)."""
 
 
-def overdue_pushes(marks: Marks, seen: Seen, grace: timedelta = STORE_GRACE) -> list[Child]:
+def overdue_pushes(marks: OwnershipMarks, seen: Observed, grace: timedelta = STORE_GRACE) -> list[Child]:
     """Returns the order's PushSecrets that have been waiting to delete their copy for at least `grace`."""
     overdue = []
     for child in seen.of_kind(PUSH_SECRET):

@@ -11,14 +11,14 @@ from workflows.api.child import Child
 from workflows.api.kinds import SECRET
 from workflows.api.meta import Meta
 from workflows.api.secret import secret_name
-from workflows.children.declared import Beside, Children
+from workflows.children.declared import ChildDeclaration, ChildLocation
 from workflows.children.state import as_declared
-from workflows.reconcile.decision import Act, Decision, write
-from workflows.reconcile.inherited import Inherited, outdated
+from workflows.reconcile.decision import Decision, WriteOperation, write
+from workflows.reconcile.inherited import InheritedMetadata, outdated
 from workflows.reconcile.naming import FIELD_MANAGER, child_prefix, order_named, ownership_labels
 from workflows.reconcile.observed import Body, mention, reference
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import Marks, includes, owners
+from workflows.reconcile.ownership import OwnershipMarks, includes, owners
 from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
 
 DELIVERY_READY = "DeliveryReady"
@@ -41,14 +41,14 @@ def delivered_name(order: OrderRef) -> str:
     return secret_name(order.name)
 
 
-DELIVERED_SECRET = Children(SECRET, Beside.ORDER, name=delivered_name)
+DELIVERED_SECRET = ChildDeclaration(SECRET, ChildLocation.ORDER, name=delivered_name)
 
 
 def delivered_reference(order: OrderRef) -> dict[str, Any]:
     return reference(SECRET, order.namespace, delivered_name(order))
 
 
-def delivered_secret(order: OrderRef, uid: str, namespace_uid: str, inherited: Inherited) -> dict[str, Any]:
+def delivered_secret(order: OrderRef, uid: str, namespace_uid: str, inherited: InheritedMetadata) -> dict[str, Any]:
     """Returns the Secret's manifest without its data."""
     meta = {
         "name": delivered_name(order),
@@ -69,7 +69,7 @@ class WantedSecret:
     """
 
     order: OrderRef
-    marks: Marks
+    marks: OwnershipMarks
     body: Body
     data: Mapping[str, str]
     credential_keys: Collection[str]
@@ -89,7 +89,9 @@ def decide_secret(wanted: WantedSecret, live: Child | None, *, waiting: str, log
             return None
         if live.immutable and not has_data:  # the metadata of an immutable Secret can still be written
             return _refused(describe_immutable(wanted.body))
-    apply = write(Act.APPLY, wanted.body, log=log, context=f"delivering {mention(wanted.body)}", if_denied=IF_DENIED)
+    apply = write(
+        WriteOperation.APPLY, wanted.body, log=log, context=f"delivering {mention(wanted.body)}", if_denied=IF_DENIED
+    )
     return Decision(verdict=not_ready(DELIVERY_READY, waiting, _describe_outdated(wanted, live)), writes=(apply,))
 
 
@@ -177,9 +179,9 @@ def describe_immutable(secret: Body) -> str:
     return f"{mention(secret)} is immutable and cannot be updated with the current credential. {remedy}"
 
 
-def delivering_marks(segment: str, order: OrderRef, uid: str) -> Marks:
+def delivering_marks(segment: str, order: OrderRef, uid: str) -> OwnershipMarks:
     """Returns the marks that identify children named `<name>-<hash>-<segment>-…`, and the delivered Secret."""
-    return Marks(
+    return OwnershipMarks(
         labels=ownership_labels(order),
         prefix=child_prefix(order, segment),
         also=((SECRET, delivered_name(order)),),

@@ -26,9 +26,9 @@ from workflows.api.meta import find
 from workflows.children.state import ChildState, Phase, decide_declared, foreign_or_deleting
 from workflows.keystone import korc, waking
 from workflows.keystone.provision import adoption
-from workflows.reconcile.decision import Act, Decision, Write, patch, write
-from workflows.reconcile.observed import Body, Seen, mention, reference_to
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.decision import Decision, Write, WriteOperation, patch, write
+from workflows.reconcile.observed import Body, Observed, mention, reference_to
+from workflows.reconcile.ownership import OwnershipMarks
 from workflows.reconcile.verdict import not_ready
 
 PROBING = "ProbingForCollision"
@@ -47,7 +47,9 @@ _DETACHED = (
 # -- states -----------------------------------------------------------------------------------------------------------
 
 
-def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Body] | None = None) -> ChildState:
+def decide_child(
+    wanted: Body, marks: OwnershipMarks, seen: Observed, joins: Mapping[str, Body] | None = None
+) -> ChildState:
     """Returns the state of a child that cannot adopt a foreign resource: an import, or a dependent of another child.
 
     joins  the children that it refers to, by the field of its `status.resource` that has their Keystone id. For an
@@ -71,7 +73,7 @@ def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Bod
     return _recreate_if_outlived(child, marks, seen, joins) or reported
 
 
-def decide_import(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
+def decide_import(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState:
     """Returns the state of an import by `decide_child`, but retries after a 404, which may come from a gateway."""
     state = decide_child(wanted, marks, seen)
     if state.phase is Phase.FAILED and state.child is not None and korc.vanished(state.child):
@@ -79,7 +81,7 @@ def decide_import(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
     return state
 
 
-def decide_spec(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
+def decide_spec(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState:
     """Checks that the child exists as declared. Its status is ignored."""
     child = seen.of(wanted)
     if child is None:
@@ -87,7 +89,7 @@ def decide_spec(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
     return check_writable(child, wanted, marks, seen) or decide_declared(wanted, marks, seen)
 
 
-def check_writable(child: Child, wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
+def check_writable(child: Child, wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState | None:
     """Returns None if the order may write the child. Otherwise returns why not: it is foreign, or is being deleted.
 
     In the second case, the state has the writes that let K-ORC finish the deletion.
@@ -127,7 +129,7 @@ def check_has_finalizer(child: Child, now: datetime) -> ChildState | None:
     return ChildState(phase=Phase.WAITING, message=message, writes=wake, child=child)
 
 
-def awaits_deletion(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
+def awaits_deletion(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState | None:
     """Returns a waiting state if `wanted` refers to another of the order's children that is being deleted, or None.
 
     `wanted` must not be created yet, because K-ORC does not finish deleting an object that another refers to.
@@ -163,7 +165,7 @@ def state_of(child: Child, *, is_ready: bool | None = None) -> ChildState:
     return ChildState(phase=Phase.WAITING, message=message, child=child)
 
 
-def overdue_refresh(child: Child, seen: Seen) -> ChildState | None:
+def overdue_refresh(child: Child, seen: Observed) -> ChildState | None:
     """Makes K-ORC retry if it has updated a resource but failed to read it back. Returns None for any other child."""
     if not korc.refresh_overdue(child, seen.now) or not korc.unlatch_due(child, seen):
         return None
@@ -171,7 +173,7 @@ def overdue_refresh(child: Child, seen: Seen) -> ChildState | None:
     return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
 
 
-def retry_latched(child: Child, seen: Seen) -> ChildState:
+def retry_latched(child: Child, seen: Observed) -> ChildState:
     """Returns FAILED with K-ORC's terminal error. Once the backoff has passed, it adds the write that retries."""
     message = f"K-ORC failed to reconcile {mention(reference_to(child))}: {korc.terminal_error(child)}"
     if not korc.unlatch_due(child, seen):
@@ -241,7 +243,7 @@ def unlatch(child: Child, now: datetime) -> Write:
         if condition.type != "Progressing"
     ]
     meta = {"resourceVersion": child.metadata.resource_version, "annotations": korc.CLEARINGS.with_another(child, now)}
-    return patch(reference_to(child), {"metadata": meta, "status": {"conditions": kept}}, act=Act.UNLATCH)
+    return patch(reference_to(child), {"metadata": meta, "status": {"conditions": kept}}, act=WriteOperation.UNLATCH)
 
 
 def switch_login(child: Child, login: Body | None) -> tuple[Write, ...]:
@@ -267,7 +269,7 @@ def drop_restored_finalizers(child: Child) -> tuple[Write, ...]:
 def detach(child: Child) -> Write:
     """Makes K-ORC leave the resource in Keystone when the child is deleted."""
     spec = {"managedOptions": {"onDelete": "detach"}}
-    return patch(reference_to(child), {"spec": spec}, act=Act.DETACH, log=_DETACHED)
+    return patch(reference_to(child), {"spec": spec}, act=WriteOperation.DETACH, log=_DETACHED)
 
 
 def detach_without_login(child: Child, log: str = _DETACHED) -> Write:
@@ -277,7 +279,7 @@ def detach_without_login(child: Child, log: str = _DETACHED) -> Write:
     name. `switch_login` restores the reference once the child is being deleted.
     """
     spec = {"managedOptions": {"onDelete": "detach"}, "cloudCredentialsRef": _NO_LOGIN}
-    return patch(reference_to(child), {"spec": spec}, act=Act.DETACH, log=log)
+    return patch(reference_to(child), {"spec": spec}, act=WriteOperation.DETACH, log=log)
 
 
 def has_no_login(child: Child) -> bool:
@@ -295,7 +297,7 @@ def on_delete(child: Child, *, retain: bool) -> Write:
 def abandon(child: Child, manifest: Body) -> Write:
     """Returns the next of two writes that remove a child and leave its resource: it is detached, and then deleted."""
     if adoption.is_kept(child):
-        return write(Act.DELETE, manifest)
+        return write(WriteOperation.DELETE, manifest)
     return detach_without_login(child)
 
 
@@ -309,7 +311,7 @@ def _refers(spec: Mapping[str, Any], target: Child) -> bool:
     return any(field.lower().endswith(suffix) and value == target.metadata.name for field, value in fields.items())
 
 
-def _blocking_dependents(child: Child, marks: Marks, seen: Seen) -> list[Child]:
+def _blocking_dependents(child: Child, marks: OwnershipMarks, seen: Observed) -> list[Child]:
     """Returns the order's children that must be deleted before K-ORC can finish deleting this one."""
     is_import = child.spec.get("managementPolicy") != "managed"
     if is_import and child.kind not in (KORC_ROLE, KORC_KEYSTONE_GROUP):
@@ -329,10 +331,10 @@ def _delete_dependent(dependent: Child, now: datetime) -> tuple[Write, ...]:
         return writes
     if waiting := check_has_finalizer(dependent, now):
         return waiting.writes
-    return (write(Act.DELETE, reference_to(dependent)),)
+    return (write(WriteOperation.DELETE, reference_to(dependent)),)
 
 
-def _is_held_for_other_orders(child: Child, seen: Seen) -> bool:
+def _is_held_for_other_orders(child: Child, seen: Observed) -> bool:
     """True if K-ORC cannot delete a user or project because of other orders' role assignments or credentials."""
     if child.kind not in (KORC_USER, KORC_PROJECT):
         return False
@@ -342,7 +344,7 @@ def _is_held_for_other_orders(child: Child, seen: Seen) -> bool:
     return any(korc.finalizer(kind) in finalizers for kind in (KORC_ROLE_ASSIGNMENT, KORC_APPLICATION_CREDENTIAL))
 
 
-def _wait_for_dependencies(wanted: Body, seen: Seen, joins: Mapping[str, Body]) -> ChildState | None:
+def _wait_for_dependencies(wanted: Body, seen: Observed, joins: Mapping[str, Body]) -> ChildState | None:
     """Delays a child until its dependencies are Available.
 
     K-ORC would wait by itself, but would reconcile and write the child on every change of a dependency.
@@ -361,7 +363,9 @@ def _is_usable(dependency: Child | None) -> bool:
     return not (dependency.kind in adoption.BY_NAME and adoption.awaits_real_name(dependency))
 
 
-def _recreate_if_outlived(child: Child, marks: Marks, seen: Seen, joins: Mapping[str, Body]) -> ChildState | None:
+def _recreate_if_outlived(
+    child: Child, marks: OwnershipMarks, seen: Observed, joins: Mapping[str, Body]
+) -> ChildState | None:
     """Deletes the child if a resource that it refers to has got a new id in Keystone. Returns None otherwise.
 
     For example, newer versions of K-ORC create a vanished service again under a new id. They do not reconcile its
@@ -381,5 +385,7 @@ def _recreate_if_outlived(child: Child, marks: Marks, seen: Seen, joins: Mapping
                 f" {live.status.id}. {mention(body)} still uses the old ID ({field} {former_id}), and will be"
                 " recreated automatically."
             )
-            return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, body),), child=child)
+            return ChildState(
+                phase=Phase.WAITING, message=message, writes=(write(WriteOperation.DELETE, body),), child=child
+            )
     return None

@@ -6,25 +6,25 @@ from collections.abc import Iterator
 
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
-from workflows.children.declared import Children
-from workflows.declaration.plane import Location, PlaneUse
+from workflows.children.declared import ChildDeclaration
+from workflows.declaration.plane import Location, PlaneRequirements
 from workflows.keystone.teardown.removal import KORC, KORC_SECRETS
 from workflows.reconcile.gates import admin_credential
 
-CREDENTIALS = Children(kinds.KORC_APPLICATION_CREDENTIAL, controller=KORC)
-ASSIGNMENTS = Children(kinds.KORC_ROLE_ASSIGNMENT, controller=KORC, optional=True)
+CREDENTIALS = ChildDeclaration(kinds.KORC_APPLICATION_CREDENTIAL, controller=KORC)
+ASSIGNMENTS = ChildDeclaration(kinds.KORC_ROLE_ASSIGNMENT, controller=KORC, optional=True)
 """Older versions of K-ORC lack this kind."""
-ROLES = Children(kinds.KORC_ROLE, controller=KORC)
-GROUPS = Children(kinds.KORC_KEYSTONE_GROUP, controller=KORC, optional=True)
+ROLES = ChildDeclaration(kinds.KORC_ROLE, controller=KORC)
+GROUPS = ChildDeclaration(kinds.KORC_KEYSTONE_GROUP, controller=KORC, optional=True)
 """A cluster whose orders name no group does not need this kind."""
-ENDPOINTS = Children(kinds.KORC_ENDPOINT, controller=KORC)
-SERVICES = Children(kinds.KORC_SERVICE, controller=KORC)
-REGIONS = Children(kinds.KORC_REGION, controller=KORC, optional=True)
+ENDPOINTS = ChildDeclaration(kinds.KORC_ENDPOINT, controller=KORC)
+SERVICES = ChildDeclaration(kinds.KORC_SERVICE, controller=KORC)
+REGIONS = ChildDeclaration(kinds.KORC_REGION, controller=KORC, optional=True)
 """Older versions of K-ORC lack this kind."""
-USERS = Children(kinds.KORC_USER, controller=KORC)
-PROJECTS = Children(kinds.KORC_PROJECT, controller=KORC)
-DOMAINS = Children(kinds.KORC_DOMAIN, controller=KORC)
-SECRETS = Children(kinds.SECRET, controller=KORC_SECRETS)
+USERS = ChildDeclaration(kinds.KORC_USER, controller=KORC)
+PROJECTS = ChildDeclaration(kinds.KORC_PROJECT, controller=KORC)
+DOMAINS = ChildDeclaration(kinds.KORC_DOMAIN, controller=KORC)
+SECRETS = ChildDeclaration(kinds.SECRET, controller=KORC_SECRETS)
 PROOFS = (ROLES, DOMAINS)
 """The kinds of the imports that show that Keystone answers (`workflows.keystone.lookup`)."""
 
@@ -44,7 +44,9 @@ def _secrets(plane: ControlPlane) -> Iterator[Location]:
         yield "", plane.namespace, bundle.name
 
 
-FOR_RESOURCES = PlaneUse(gates=(admin_credential,), ignores=(*_DATABASE, *_PUBLIC_ADDRESS, "secret_store_ref"))
+FOR_RESOURCES = PlaneRequirements(gates=(admin_credential,), ignores=(*_DATABASE, *_PUBLIC_ADDRESS, "secret_store_ref"))
 """How a kind uses the plane if it creates resources in Keystone and delivers no Secret."""
-FOR_LOGINS = PlaneUse(gates=(admin_credential,), ignores=_DATABASE, remote_only=_PUBLIC_ADDRESS, secrets=_secrets)
+FOR_LOGINS = PlaneRequirements(
+    gates=(admin_credential,), ignores=_DATABASE, remote_only=_PUBLIC_ADDRESS, secrets=_secrets
+)
 """How a kind uses the plane if it delivers a Keystone login."""

@@ -17,10 +17,10 @@ from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc
 from workflows.keystone.child import abandon
 from workflows.keystone.provision import adoption
-from workflows.keystone.provision.probing import Probed
+from workflows.keystone.provision.probing import ManagedResource
 from workflows.reconcile.decision import Write, annotate
 from workflows.reconcile.naming import EXACT
-from workflows.reconcile.observed import Seen, mention
+from workflows.reconcile.observed import Observed, mention
 
 SHARED = "c5c3.io/shared-user"
 """Annotation of a User that was found to report the same id as another order's."""
@@ -45,7 +45,7 @@ def keep_nameless(wanted: dict[str, Any], child: Child, *, adopt: bool) -> dict[
     return {**wanted, "spec": {**wanted["spec"], "resource": resource}}
 
 
-def is_shared(child: Child, seen: Seen) -> bool:
+def is_shared(child: Child, seen: Observed) -> bool:
     """True if another managed child has the same resource in Keystone, under its real name."""
     if not child.status.id:
         return False
@@ -57,7 +57,7 @@ def is_shared(child: Child, seen: Seen) -> bool:
     return False
 
 
-def check_shared(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
+def check_shared(probed: ManagedResource, child: Child, seen: Observed) -> ChildState | None:
     """Stops an order whose user is also another order's. Returns None for any other child."""
     is_marked = SHARED in child.metadata.annotations
     if not is_marked and not is_shared(child, seen):

@@ -29,9 +29,9 @@ from workflows.children.state import ChildState, Phase, as_declared
 from workflows.keystone import korc
 from workflows.keystone.child import check_writable, switch_login
 from workflows.keystone.provision.probing import has_lost_resource
-from workflows.reconcile.decision import Act, Write, write
-from workflows.reconcile.observed import Body, Seen, reference_to
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.decision import Write, WriteOperation, write
+from workflows.reconcile.observed import Body, Observed, reference_to
+from workflows.reconcile.ownership import OwnershipMarks
 
 TRUST = timedelta(seconds=30)
 """How long an import's result permits a write."""
@@ -48,7 +48,7 @@ PROOF_BEFORE = "-before-probe"
 
 
 def _is_absent(probe: Child) -> bool:
-    return korc.read_probe(probe) is korc.Probe.ABSENT
+    return korc.read_probe(probe) is korc.ImportResult.ABSENT
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -57,21 +57,21 @@ class Lookup:
 
     probes    the manifests of the imports. The resource is found if any of them finds it
     proof     follows empty probes. Without it the resource is never gone, and an empty probe is repeated
-    message   begins the message of `Asking`
+    message   begins the message of `LookupPending`
     is_empty  True for a probe that has finished, and has found nothing that matters to the caller
     expires   the result permits a write, so a probe that is older than `TRUST` is repeated
     """
 
     probes: Sequence[Body]
     proof: Body | None = None
-    marks: Marks
+    marks: OwnershipMarks
     message: str
     is_empty: Callable[[Child], bool] = _is_absent
     expires: bool = False
 
 
 @dataclass(frozen=True)
-class Asking:
+class LookupPending:
     """There is no result yet. `probe` is the import that is waited for, and `refused` is True if that is foreign."""
 
     message: str
@@ -85,20 +85,20 @@ class Asking:
 
 
 @dataclass(frozen=True)
-class Gone:
+class ResourceGone:
     """Keystone does not have the resource, as of the creation of `proof`."""
 
     proof: Child
 
 
 @dataclass(frozen=True)
-class Found:
+class ResourceFound:
     """Keystone has the resource. The probe's status may have only the id. If several resources match, it has no id."""
 
     probe: Child
 
 
-def helper(kind: Kind, name: str, namespace: str, marks: Marks) -> dict[str, Any]:
+def helper(kind: Kind, name: str, namespace: str, marks: OwnershipMarks) -> dict[str, Any]:
     """Returns the manifest, without a spec, of a temporary child such as a probe or a proof."""
     return {"kind": kind, "metadata": {"name": name, "namespace": namespace, "labels": marks.labels}}
 
@@ -123,7 +123,7 @@ def proof_kind(plane: ControlPlane) -> Kind:
     return KORC_ROLE if plane.keystone_id else KORC_DOMAIN
 
 
-def proof_for(name: str, serves: Kind, marks: Marks, plane: ControlPlane, login: Body) -> dict[str, Any]:
+def proof_for(name: str, serves: Kind, marks: OwnershipMarks, plane: ControlPlane, login: Body) -> dict[str, Any]:
     """Returns the manifest of a proof: an import of a resource that always exists, which K-ORC reads with `login`.
 
     serves  the kind of the children that the proof is made for. A removal of that kind removes the proof too
@@ -134,7 +134,7 @@ def proof_for(name: str, serves: Kind, marks: Marks, plane: ControlPlane, login:
     return importing(body, login, what)
 
 
-def look_up(lookup: Lookup, seen: Seen) -> Asking | Gone | Found:
+def look_up(lookup: Lookup, seen: Observed) -> LookupPending | ResourceGone | ResourceFound:
     """Returns the lookup's result, or its next writes."""
     message = lookup.message
     if obstacle := _check_objects(lookup, seen):
@@ -142,10 +142,10 @@ def look_up(lookup: Lookup, seen: Seen) -> Asking | Gone | Found:
 
     probes = [live for live in map(seen.of, lookup.probes) if live is not None and not live.deleting]
     for probe in probes:
-        if korc.read_probe(probe) is korc.Probe.RESOLVED and not lookup.is_empty(probe):
+        if korc.read_probe(probe) is korc.ImportResult.RESOLVED and not lookup.is_empty(probe):
             if lookup.expires and not is_fresh(probe, seen.now):
-                return Asking(message, (_delete(probe),))
-            return Found(probe)
+                return LookupPending(message, (_delete(probe),))
+            return ResourceFound(probe)
     if len(probes) < len(lookup.probes):
         return _begin(lookup, seen)
 
@@ -157,31 +157,31 @@ def look_up(lookup: Lookup, seen: Seen) -> Asking | Gone | Found:
 
     proof = seen.of(lookup.proof)
     if proof is None:
-        return asking(message, None, write(Act.CREATE, lookup.proof))
+        return asking(message, None, write(WriteOperation.CREATE, lookup.proof))
     if _resolved_at_once(proof) and not proof.deleting:
-        return Gone(proof)
+        return ResourceGone(proof)
     if not (proof.status.id or proof.status.conditions):
         return asking(message, proof)  # K-ORC has not tried the proof yet
     # The proof has failed or was late, so the probes may have failed too.
     return asking(message, proof, *map(_delete, probes))
 
 
-def prove(probe: Body, message: str, marks: Marks, seen: Seen) -> ChildState:
+def prove(probe: Body, message: str, marks: OwnershipMarks, seen: Observed) -> ChildState:
     """Looks up a resource that has to exist. The state is READY for `TRUST` after the probe has found it."""
     live = seen.of(probe)
     if live is not None and _may_have_just_resolved(live, seen.now):
         return asking(message, live).state()
     result = look_up(Lookup(probes=[probe], marks=marks, message=message, expires=True), seen)
-    if isinstance(result, Asking):
+    if isinstance(result, LookupPending):
         return result.state()
     return ChildState(phase=Phase.READY, child=seen.of(probe))
 
 
-def asking(message: str, probe: Child | None, *writes: Write) -> Asking:
+def asking(message: str, probe: Child | None, *writes: Write) -> LookupPending:
     """Returns a wait whose message quotes what K-ORC last reported on the probe."""
     if probe is not None:
         message = f"{message} ({korc.quoted(probe)})"
-    return Asking(message, writes, probe)
+    return LookupPending(message, writes, probe)
 
 
 def is_fresh(probe: Child, now: datetime) -> bool:
@@ -194,7 +194,7 @@ def is_given_up(probe: Child, now: datetime) -> bool:
     return korc.terminal_error(probe) is not None and now - (probe.metadata.creation_timestamp or now) >= _RETRY
 
 
-def _check_objects(lookup: Lookup, seen: Seen) -> Asking | None:
+def _check_objects(lookup: Lookup, seen: Observed) -> LookupPending | None:
     """Handles an import that is foreign, stuck or outdated. Returns None if all imports are usable."""
     for body in filter(None, (*lookup.probes, lookup.proof)):
         live = seen.of(body)
@@ -203,21 +203,21 @@ def _check_objects(lookup: Lookup, seen: Seen) -> Asking | None:
         if state := check_writable(live, body, lookup.marks, seen):
             is_foreign = state.phase is Phase.REFUSED
             if is_foreign or state.writes:
-                return Asking(f"{lookup.message}: {state.message}", state.writes, refused=is_foreign)
+                return LookupPending(f"{lookup.message}: {state.message}", state.writes, refused=is_foreign)
         elif switch := switch_login(live, body["spec"]["cloudCredentialsRef"]):
             # The login has changed. With the old one, K-ORC could neither resolve nor release the import.
-            return Asking(lookup.message, switch)
+            return LookupPending(lookup.message, switch)
         elif body is not lookup.proof and (has_lost_resource(live) or not as_declared(live, body)):
             # K-ORC never repeats an import that has resolved, even if its filter changes.
-            return Asking(lookup.message, (_delete(live),))
+            return LookupPending(lookup.message, (_delete(live),))
     return None
 
 
-def _begin(lookup: Lookup, seen: Seen) -> Asking:
+def _begin(lookup: Lookup, seen: Observed) -> LookupPending:
     """Creates the missing probes. A proof from an earlier round is deleted first, because it has to be newer."""
     former = seen.of(lookup.proof) if lookup.proof else None
     if lookup.proof is None or former is None:
-        missing = [write(Act.CREATE, probe) for probe in lookup.probes if seen.of(probe) is None]
+        missing = [write(WriteOperation.CREATE, probe) for probe in lookup.probes if seen.of(probe) is None]
         return asking(lookup.message, seen.of(lookup.probes[0]), *missing)
     outdated = former.spec.get("import") != lookup.proof["spec"]["import"]
     is_over = _resolved(former) or is_given_up(former, seen.now) or outdated
@@ -228,7 +228,7 @@ def _begin(lookup: Lookup, seen: Seen) -> Asking:
 
 
 def _delete(probe: Child) -> Write:
-    return write(Act.DELETE, reference_to(probe))
+    return write(WriteOperation.DELETE, reference_to(probe))
 
 
 def _resolved(probe: Child) -> bool:

@@ -40,7 +40,7 @@ KEEPS_PASSWORD = (ROTATION_REFUSED, "SecretStoreNotReady")
 """The reasons of a user that cannot rotate, but whose current password works. Any worse problem takes precedence."""
 
 
-class _Referenced(NamedTuple):
+class _ReferencedOrder(NamedTuple):
     """A kind that an order refers to, its condition, and the reasons to report if it is missing or not ready."""
 
     kind: str
@@ -50,8 +50,8 @@ class _Referenced(NamedTuple):
 
 
 _REFERENCED = {
-    "user": _Referenced(KEYSTONE_USER.kind, "UserReady", USER_NOT_FOUND, WAITING_FOR_USER),
-    "project": _Referenced(KEYSTONE_PROJECT.kind, "ProjectReady", PROJECT_NOT_FOUND, WAITING_FOR_PROJECT),
+    "user": _ReferencedOrder(KEYSTONE_USER.kind, "UserReady", USER_NOT_FOUND, WAITING_FOR_USER),
+    "project": _ReferencedOrder(KEYSTONE_PROJECT.kind, "ProjectReady", PROJECT_NOT_FOUND, WAITING_FOR_PROJECT),
 }
 
 

@@ -16,7 +16,7 @@ from workflows.api.plane_spec import AllowedProject
 from workflows.keystone import lookup
 from workflows.keystone.provision import adoption
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 from workflows.reconcile.order import OrderRef
 
 IMPORTS = "c5c3.io/imports-project"
@@ -55,7 +55,7 @@ def is_deleted_with(project: Child) -> bool:
     return not adoption.is_kept(project)
 
 
-def importers(project: Child, seen: Seen) -> list[Child]:
+def importers(project: Child, seen: Observed) -> list[Child]:
     """Returns the children by which other orders use the project of this managed child."""
     if project.kind != KORC_PROJECT:
         return []

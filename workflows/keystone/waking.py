@@ -17,7 +17,7 @@ from workflows.keystone import korc
 from workflows.keystone.provision import adoption
 from workflows.keystone.teardown import inherited_role
 from workflows.reconcile.decision import Write
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 
 
 def failed_at(child: Child) -> datetime | None:
@@ -36,7 +36,7 @@ def is_retried(child: Child, now: datetime) -> bool:
     return WAKE_UPS.should_continue(child, now, failed_at(child))
 
 
-def plain_wake_up(child: Child, seen: Seen, *, removing: bool) -> tuple[Write, ...]:
+def plain_wake_up(child: Child, seen: Observed, *, removing: bool) -> tuple[Write, ...]:
     """Returns the write that wakes K-ORC on a failing child, if it is due and cannot undo a change in Keystone.
 
     `guarded_wake_up` handles the other children. `removing` is True for a deleted order.
@@ -49,7 +49,7 @@ def plain_wake_up(child: Child, seen: Seen, *, removing: bool) -> tuple[Write, .
     return _wake_up_if_due(child, seen)
 
 
-def guarded_wake_up(child: Child, seen: Seen) -> tuple[Write, ...]:
+def guarded_wake_up(child: Child, seen: Observed) -> tuple[Write, ...]:
     """Returns the write that wakes K-ORC on a failing managed User, Project, Service or Endpoint, if it is due.
 
     It could undo an administrator's change, so the caller has to check Keystone first
@@ -62,13 +62,13 @@ def _needs_guard(child: Child) -> bool:
     return child.kind in adoption.UPDATED and "resource" in child.spec and not child.deleting
 
 
-def _wake_up_if_due(child: Child, seen: Seen) -> tuple[Write, ...]:
+def _wake_up_if_due(child: Child, seen: Observed) -> tuple[Write, ...]:
     if _admin_is_accepted_again(child, seen):
         return (wake(child, seen.now),)
     return wake_if_due(child, seen, failed_at(child))
 
 
-def _admin_is_accepted_again(child: Child, seen: Seen) -> bool:
+def _admin_is_accepted_again(child: Child, seen: Observed) -> bool:
     """True if Keystone refused the plane's admin at the last attempt on this child, and has accepted it since."""
     if seen.admin_since is None:
         return False

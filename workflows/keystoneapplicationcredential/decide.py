@@ -20,19 +20,19 @@ from workflows.keystone import membership
 from workflows.keystone.membership import ROTATION_REFUSED
 from workflows.keystoneapplicationcredential import reasons
 from workflows.logins import clouds, passwords
-from workflows.logins.condition import Reporting
+from workflows.logins.condition import ConditionReasons
 from workflows.logins.credentials import generation_in
 from workflows.logins.delivery import layout
-from workflows.logins.generations import Series
+from workflows.logins.generations import CredentialTerms
 from workflows.logins.login import PasswordState
 from workflows.logins.restriction import IMPORT, Restriction
 from workflows.reconcile.observed import Body
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen, StepInput
+from workflows.reconcile.payloads import ObservedOrder, StepInput
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 LAYOUT = layout(clouds.CREDENTIAL_KEYS, "application-credential", reasons.WAITING)
-REPORTING = Reporting(
+REPORTING = ConditionReasons(
     reasons.CREDENTIAL_READY,
     {
         Phase.REFUSED: reasons.ERROR,
@@ -149,7 +149,7 @@ def grants(assignments: Sequence[Body]) -> str:
 
 def series(
     inputs: StepInput, children: Manifests, member: membership.Membership, assignments: Sequence[Body]
-) -> Series:
+) -> CredentialTerms:
     """Describes the application credentials that the order is to have."""
     ref = inputs.ref
     spec = KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
@@ -159,7 +159,7 @@ def series(
         held = [assignment for assignment in bound if not membership.is_withdrawn(assignment)]
     else:
         held = [assignment for assignment in bound if not _is_deleting(assignment)]
-    return Series(
+    return CredentialTerms(
         children=children,
         title=f"{ref.kind} {ref.key}",
         order_id=ref.workflow_id,
@@ -191,7 +191,7 @@ def is_inspected(child: Child, prefix: str) -> bool:
     return not child.metadata.name.startswith(prefix + IMPORT)
 
 
-def keeps(ref: OrderRef, order: OrderSeen) -> Keeps:
+def keeps(ref: OrderRef, order: ObservedOrder) -> Keeps:
     """Returns a predicate on a child's name: False if its generation is neither the live nor the previous one.
 
     The watcher treats such a child, for example a successor that is being made, as a reason to reconcile.

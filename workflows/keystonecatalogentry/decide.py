@@ -19,21 +19,21 @@ from workflows.keystone.child import reasons_by_phase
 from workflows.keystone.declared import ENDPOINTS, PROOFS, REGIONS, SERVICES
 from workflows.keystone.provision import adoption, provisioning
 from workflows.keystone.services import catalog, endpoints
-from workflows.keystone.services.catalog import Entry, Suffixes
+from workflows.keystone.services.catalog import CatalogManifests, EndpointSuffixes
 from workflows.keystonecatalogentry import reasons, service_type
 from workflows.keystonecatalogentry.service_type import ServiceType
-from workflows.reconcile import gates, unknown
-from workflows.reconcile.decision import Act, Decision, Write, write
+from workflows.reconcile import gates, unmanaged_children
+from workflows.reconcile.decision import Decision, Write, WriteOperation, write
 from workflows.reconcile.naming import claim_name
-from workflows.reconcile.observed import Seen, reference_to
+from workflows.reconcile.observed import Observed, reference_to
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.payloads import ObservedOrder
 from workflows.reconcile.verdict import FROZEN_SECONDS
 
 CHILDREN = (ENDPOINTS, SERVICES, REGIONS, *PROOFS)
 
 _PLAIN = "-plain"
-SUFFIXES = Suffixes(plain=f"endpoint-{{}}{_PLAIN}", regional="endpoint-{}")
+SUFFIXES = EndpointSuffixes(plain=f"endpoint-{{}}{_PLAIN}", regional="endpoint-{}")
 _REASONS = reasons_by_phase(
     error=reasons.ERROR, collision=reasons.COLLISION, failed=reasons.FAILED, waiting=reasons.WAITING
 ) | {Phase.READY: reasons.REGISTERED}
@@ -47,14 +47,14 @@ class EntryOrder:
     """
 
     ref: OrderRef
-    entry: Entry
+    entry: CatalogManifests
     exclusive: ServiceType | None
 
 
 marks = partial(plain_marks, "catalogentry")
 
 
-def keeps(ref: OrderRef, order: OrderSeen) -> Keeps:
+def keeps(ref: OrderRef, order: ObservedOrder) -> Keeps:
     """Returns a predicate on a child's name: False only for an endpoint that was removed from the spec."""
     stem = f"{marks(ref, '').prefix}endpoint-"
     declared = {endpoint.interface for endpoint in KeystoneCatalogEntrySpec.model_validate(order.spec).endpoints}
@@ -68,18 +68,18 @@ def keeps(ref: OrderRef, order: OrderSeen) -> Keeps:
     return is_declared
 
 
-def reported_claim(ref: OrderRef, order: OrderSeen, _plane: ControlPlane | None) -> str:
+def reported_claim(ref: OrderRef, order: ObservedOrder, _plane: ControlPlane | None) -> str:
     """Returns the name of the Lease that claims the order's service type and name."""
     spec = KeystoneCatalogEntrySpec.model_validate(order.spec)
     return claim_name(order.plane_key, "Service", spec.service_type, spec.service_name or ref.name, exact=True)
 
 
-def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.Gate | None:
+def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.GateFailure | None:
     """Refuses a namespace without `allowCatalogEntries`, which is needed because all users see the catalog."""
     entry = plane.assignment(order.namespace, order.cluster) if plane else None
     if entry is None or entry.allow_catalog_entries:
         return gates.assignment(order, plane_key, plane)
-    return gates.Gate(
+    return gates.GateFailure(
         reason=reasons.NOT_ALLOWED,
         message=(
             f"ControlPlane {plane_key} assigns namespace {order.namespace!r} on {order.location}"
@@ -90,7 +90,7 @@ def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gate
     )
 
 
-def decide(order: EntryOrder, seen: Seen) -> Decision:
+def decide(order: EntryOrder, seen: Observed) -> Decision:
     """Returns the order's condition, status and next writes."""
     entry = order.entry
     children = entry.children
@@ -98,7 +98,7 @@ def decide(order: EntryOrder, seen: Seen) -> Decision:
     type_check = _type_before_first_endpoint(order, seen)
     states = [service, *catalog.decide_endpoints(entry, service, seen, type_check)]
 
-    unknown_children = unknown.unknown_children(children.marks, seen, partial(_could_make, children))
+    unknown_children = unmanaged_children.unknown_children(children.marks, seen, partial(_could_make, children))
     staying = catalog.kept_endpoints(entry, seen) | {child.metadata.name for child in unknown_children}
     swept = decide_removal((ENDPOINTS,), children.marks, children.plane, seen, lambda name: name in staying)
 
@@ -107,8 +107,8 @@ def decide(order: EntryOrder, seen: Seen) -> Decision:
     if decision.verdict.status:
         fields["serviceName"] = entry.name
     decision = replace(decision, writes=(*decision.writes, *_finished_probes(order, states, seen)), fields=fields)
-    on_unknown_children = unknown.describe(unknown.mentions(unknown_children))
-    return unknown.with_remarks(decision, on_unknown_children, catalog.describe_plain(entry, seen))
+    on_unknown_children = unmanaged_children.describe(unmanaged_children.mentions(unknown_children))
+    return unmanaged_children.with_remarks(decision, on_unknown_children, catalog.describe_plain(entry, seen))
 
 
 def _could_make(children: Manifests, child: Child) -> bool:
@@ -120,7 +120,7 @@ def _could_make(children: Manifests, child: Child) -> bool:
     return is_of_own_service and bool(re.fullmatch(f"endpoint-(public|internal|admin)({_PLAIN})?", suffix))
 
 
-def _service(order: EntryOrder, seen: Seen) -> ChildState:
+def _service(order: EntryOrder, seen: Observed) -> ChildState:
     """Returns the state of the Service, which is created only once its type and its name are free."""
     # A Service that exists keeps its name and type, even if they have been reserved or taken since.
     is_new = seen.of(order.entry.service) is None
@@ -142,7 +142,7 @@ def _service(order: EntryOrder, seen: Seen) -> ChildState:
     return provisioning.decide_probed(order.ref, probed, seen)
 
 
-def _type_before_first_endpoint(order: EntryOrder, seen: Seen) -> ChildState:
+def _type_before_first_endpoint(order: EntryOrder, seen: Observed) -> ChildState:
     """Checks once more, before the first endpoint is created, that no other service has the order's service type.
 
     The state is READY if none has it, and also if no such check is due.
@@ -154,7 +154,7 @@ def _type_before_first_endpoint(order: EntryOrder, seen: Seen) -> ChildState:
     return service_type.decide_unused(order.exclusive, service.status.id, seen)
 
 
-def _finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Seen) -> list[Write]:
+def _finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Observed) -> list[Write]:
     """Deletes the probes for the service type, once the Service exists and no check is open."""
     children = order.entry.children
     unsettled = any(state.phase in (Phase.REFUSED, Phase.COLLISION, Phase.PROBING) for state in states)
@@ -165,11 +165,11 @@ def _finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Seen
         name = child.metadata.name
         is_probe = name.startswith(children.name(service_type.STEM)) and name.endswith(lookup.PROBE)
         if is_probe and children.marks.own(child.metadata) and not child.deleting:
-            deletions.append(write(Act.DELETE, reference_to(child)))
+            deletions.append(write(WriteOperation.DELETE, reference_to(child)))
     return deletions
 
 
-def _fields(entry: Entry, seen: Seen) -> dict[str, object]:
+def _fields(entry: CatalogManifests, seen: Observed) -> dict[str, object]:
     """Returns the status fields with the Keystone ids of the service and of its endpoints."""
     rows = []
     for declared in entry.endpoints:

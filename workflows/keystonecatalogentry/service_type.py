@@ -15,12 +15,12 @@ from workflows.api.kinds import KORC_SERVICE
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup
-from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
+from workflows.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 from workflows.keystone.manifests import imported
 from workflows.keystone.provision import adoption
 from workflows.keystone.provision.probing import acquire_claim, repeat_if_stale
 from workflows.reconcile.naming import claim_name
-from workflows.reconcile.observed import Body, Seen, reference_to
+from workflows.reconcile.observed import Body, Observed, reference_to
 from workflows.reconcile.order import OrderRef
 
 STEM = "type"
@@ -58,7 +58,7 @@ class ServiceType:
         return lookup.proof_for(name, KORC_SERVICE, self.children.marks, plane, plane.cred_ref)
 
 
-def decide_new(order: OrderRef, type_: ServiceType, seen: Seen) -> ChildState:
+def decide_new(order: OrderRef, type_: ServiceType, seen: Observed) -> ChildState:
     """Looks the type up and claims it, before the Service is created. The state is READY once both are done."""
     plane = type_.children.plane
     if type_.names[0] in PLANE_TYPES:
@@ -78,7 +78,7 @@ def decide_new(order: OrderRef, type_: ServiceType, seen: Seen) -> ChildState:
     return unused
 
 
-def decide_unused(type_: ServiceType, own_id: str, seen: Seen) -> ChildState:
+def decide_unused(type_: ServiceType, own_id: str, seen: Observed) -> ChildState:
     """Looks up the type and its aliases. The state is READY if no other service has one of them.
 
     own_id  the id of the order's own service, or empty if it has none yet
@@ -98,12 +98,12 @@ def decide_unused(type_: ServiceType, own_id: str, seen: Seen) -> ChildState:
         is_empty=is_empty,
     )
     match look_up(wanted, seen):
-        case Asking() as asking:
+        case LookupPending() as asking:
             return asking.state(Phase.PROBING)
-        case Found(probe):
+        case ResourceFound(probe):
             writes = repeat_if_stale(reference_to(probe), probe, seen)
             return ChildState(phase=Phase.COLLISION, message=_describe_taken(type_, probe), writes=writes)
-        case Gone():
+        case ResourceGone():
             return ChildState(phase=Phase.READY)
 
 

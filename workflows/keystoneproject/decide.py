@@ -19,7 +19,7 @@ from workflows.keystone.provision import probing, provisioning
 from workflows.keystoneproject import existing, manifests, reasons
 from workflows.keystoneproject.condition import blocked
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen, mention, reference_to
+from workflows.reconcile.observed import Observed, mention, reference_to
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
@@ -27,7 +27,7 @@ _RETAINS = {"Retain": True, "Delete": False}
 """Whether each `deletionPolicy` keeps the project. Without a policy, the child stays as it is."""
 
 
-def decide(order: OrderRef, spec: KeystoneProjectSpec, plane: ControlPlane, seen: Seen) -> Decision:
+def decide(order: OrderRef, spec: KeystoneProjectSpec, plane: ControlPlane, seen: Observed) -> Decision:
     """Returns the order's condition, status and next writes."""
     children = Manifests(manifests.marks(order), plane)
     live = manifests.live(children, seen)
@@ -39,7 +39,7 @@ def decide(order: OrderRef, spec: KeystoneProjectSpec, plane: ControlPlane, seen
 
 
 def _decide(
-    order: OrderRef, spec: KeystoneProjectSpec, children: Manifests, live: Child | None, seen: Seen
+    order: OrderRef, spec: KeystoneProjectSpec, children: Manifests, live: Child | None, seen: Observed
 ) -> Decision:
     plane = children.plane
     name = spec.effective_name(order.name)
@@ -74,7 +74,7 @@ def _fate(spec: KeystoneProjectSpec, live: Child) -> str:
     return "Deleting this order deletes the project, unless another order is using the project at that time."
 
 
-def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) -> probing.Probed:
+def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) -> probing.ManagedResource:
     """Describes the Project, the probe that searches for its name first, and the claim on that name."""
     plane = children.plane
     name = spec.effective_name(order.name)
@@ -83,12 +83,12 @@ def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) ->
         "Existing projects are never adopted. For a new project, order a different projectName. To use the"
         f" existing project, set existing: true and ask the platform team to run `{command}`."
     )
-    return probing.Probed(
+    return probing.ManagedResource(
         child=manifests.project(children, name, spec.description),
         probe=manifests.probe(children, name),
         claim=manifests.claim(plane, name),
         marks=children.marks,
-        wording=probing.Wording(
+        wording=probing.MessageParts(
             named=f"project {name!r}",
             where=f"domain {plane.admin_domain!r}",
             remedy=remedy,

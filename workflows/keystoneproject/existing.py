@@ -19,16 +19,16 @@ from workflows.keystone.child import decide_child, retry_latched, unlatch
 from workflows.keystone.provision import probing, updates
 from workflows.keystoneproject import manifests, reasons
 from workflows.keystoneproject.condition import blocked
-from workflows.reconcile.decision import Act, Decision, write
+from workflows.reconcile.decision import Decision, WriteOperation, write
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.observed import Seen, mention, reference_to
+from workflows.reconcile.observed import Observed, mention, reference_to
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import FROZEN_SECONDS, REFRESH_SECONDS, Verdict, not_ready
 
 _RECREATE = "Delete this order and create it again."
 
 
-def decide(order: OrderRef, named: AllowedProject, children: Manifests, seen: Seen) -> Decision:
+def decide(order: OrderRef, named: AllowedProject, children: Manifests, seen: Observed) -> Decision:
     """Returns the order's condition, status and next writes. `named` has the name and the domain of its spec."""
     live = manifests.live(children, seen)
     consent = _consent(order, named, children, live)
@@ -37,12 +37,12 @@ def decide(order: OrderRef, named: AllowedProject, children: Manifests, seen: Se
     if consent is None:
         return Decision(verdict=_not_allowed(order, named, children))
 
-    probed = probing.Probed(
+    probed = probing.ManagedResource(
         child=manifests.imported_project(children, consent.id),
         probe=manifests.probe_by_id(children, consent.id),
         claim="",
         marks=children.marks,
-        wording=probing.Wording(named=str(consent), where="Keystone"),
+        wording=probing.MessageParts(named=str(consent), where="Keystone"),
     )
     of_domain = replace(probed, probe=manifests.domain(children, consent.domain_name))
     if seen.of(probed.child) is None:
@@ -99,7 +99,7 @@ def _not_allowed(order: OrderRef, named: AllowedProject, children: Manifests) ->
 
 
 def _import_once_checked(
-    probed: probing.Probed, of_domain: probing.Probed, consent: AllowedProject, seen: Seen
+    probed: probing.ManagedResource, of_domain: probing.ManagedResource, consent: AllowedProject, seen: Observed
 ) -> ChildState:
     """Creates the child once Keystone has shown that the allowed id has the allowed name and domain."""
     waits = [probing.wait_for_probe(each, seen, probing.BEFORE_WRITE) for each in (of_domain, probed)]
@@ -125,11 +125,11 @@ def _import_once_checked(
         )
         return ChildState(phase=Phase.FAILED, message=message, writes=repeats)
 
-    writes = (write(Act.APPLY, probed.child), probed.probe_deletion)
+    writes = (write(WriteOperation.APPLY, probed.child), probed.probe_deletion)
     return ChildState(phase=Phase.WAITING, message=f"{probed.wording.subject} is about to be imported.", writes=writes)
 
 
-def _decide_import(probed: probing.Probed, consent: AllowedProject, seen: Seen) -> ChildState:
+def _decide_import(probed: probing.ManagedResource, consent: AllowedProject, seen: Observed) -> ChildState:
     """Returns the child's state. K-ORC stops after a 404, which a gateway may have sent, so it is made to try again."""
     state = decide_child(probed.child, probed.marks, seen)
     if state.phase is not Phase.FAILED or state.child is None:
@@ -138,7 +138,7 @@ def _decide_import(probed: probing.Probed, consent: AllowedProject, seen: Seen) 
     return replace(retry, message=f"{probed.wording.subject} ({consent.id}) was not found in Keystone. {retry.message}")
 
 
-def _as_imported(live: Child, of_domain: probing.Probed, consent: AllowedProject, seen: Seen) -> Decision:
+def _as_imported(live: Child, of_domain: probing.ManagedResource, consent: AllowedProject, seen: Observed) -> Decision:
     """Reports the project as K-ORC has last read it. While it cannot be used, K-ORC is made to read it again."""
     domain = of_domain.live_probe(seen)
     difference = _difference(live, domain, consent)

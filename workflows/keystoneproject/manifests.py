@@ -17,9 +17,9 @@ from workflows.keystone import projects
 from workflows.keystone.lookup import importing
 from workflows.keystone.manifests import imported, managed
 from workflows.reconcile.naming import claim_name
-from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.observed import Body, Observed
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.payloads import ObservedOrder
 
 marks = partial(plain_marks, "project")
 
@@ -28,7 +28,7 @@ PROBE = "project-probe"
 DOMAIN = "domain"
 
 
-def live(children: Manifests, seen: Seen) -> Child | None:
+def live(children: Manifests, seen: Observed) -> Child | None:
     """Returns the order's K-ORC Project, managed or imported. A KeystoneRoleAssignment names it as its projectRef."""
     return children.own(KORC_PROJECT, PROJECT, seen)
 
@@ -72,7 +72,7 @@ def claim(plane: ControlPlane, name: str) -> str:
     return claim_name(plane.key, "Project", plane.admin_domain, name)
 
 
-def reported_claim(ref: OrderRef, order: OrderSeen, _plane: ControlPlane | None) -> str:
+def reported_claim(ref: OrderRef, order: ObservedOrder, _plane: ControlPlane | None) -> str:
     """Returns the name of the Lease that claims the project in the order's status, if the status has one."""
     if order.spec.get("existing"):
         return own_claim(ref, order)  # it claims no project, and the Lease only records its cluster

@@ -9,33 +9,33 @@ from __future__ import annotations
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
-from workflows.children.removal import Removing, decide_removal
+from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.keystone import projects
 from workflows.keystone.child import has_no_login, on_delete
 from workflows.keystone.declared import PROJECTS, PROOFS
 from workflows.keystone.provision import adoption
 from workflows.keystone.teardown.removal import spare
 from workflows.reconcile.decision import Write
-from workflows.reconcile.observed import Seen, mention, reference_to
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.observed import Observed, mention, reference_to
+from workflows.reconcile.ownership import OwnershipMarks
 from workflows.reconcile.payloads import StepInput
 
 CHILDREN = (PROJECTS, *PROOFS)
 
 
-def decide(inputs: StepInput, marks: Marks, seen: Seen) -> Removing:
+def decide(inputs: StepInput, marks: OwnershipMarks, seen: Observed) -> RemovalDecision:
     """Returns the next writes of the removal, and what it still waits for."""
     for child in seen.of_kind(KORC_PROJECT):
         if not marks.own(child.metadata) or projects.is_import(child):
             continue
         if writes := _follow_policy(inputs, child, seen):
-            return Removing(
+            return RemovalDecision(
                 writes=writes, left=(f"{mention(reference_to(child))} to be updated with the deletion policy",)
             )
     return decide_removal(CHILDREN, marks, inputs.plane, seen, since=inputs.order.deleted)
 
 
-def _follow_policy(inputs: StepInput, child: Child, seen: Seen) -> tuple[Write, ...]:
+def _follow_policy(inputs: StepInput, child: Child, seen: Observed) -> tuple[Write, ...]:
     """Returns the writes that make the child's deletion do what the spec asks for."""
     spec = KeystoneProjectSpec.model_validate(inputs.order.spec)
     if not projects.is_retained(child):

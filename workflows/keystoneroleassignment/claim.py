@@ -22,16 +22,16 @@ from typing import Any
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE_ASSIGNMENT, LEASE
 from workflows.children.manifests import Manifests
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.keystone import korc
 from workflows.keystone.child import detach, detach_without_login
 from workflows.keystone.ids import GRANT_IDS, Grant, recorded_grant, reported_grant
 from workflows.keystone.lookup import PROBE
 from workflows.keystone.provision import adoption
 from workflows.keystone.teardown import confirmation, revocation
-from workflows.reconcile.decision import Act, Write, patch, write
+from workflows.reconcile.decision import Write, WriteOperation, patch, write
 from workflows.reconcile.naming import CLAIMS, GRANT, claim_name
-from workflows.reconcile.observed import Body, Seen, mention, reference, reference_to
+from workflows.reconcile.observed import Body, Observed, mention, reference, reference_to
 from workflows.reconcile.order import OrderRef
 
 _LEFT = "stopped managing a role assignment: another order owns it, so it is kept in Keystone"
@@ -40,11 +40,11 @@ _LEFT = "stopped managing a role assignment: another order owns it, so it is kep
 # -- the grant --------------------------------------------------------------------------------------------------------
 
 
-def assignment_of(children: Manifests, seen: Seen) -> Child | None:
+def assignment_of(children: Manifests, seen: Observed) -> Child | None:
     return children.own(KORC_ROLE_ASSIGNMENT, "assignment", seen)
 
 
-def resolved_grant(joined: list[Body], seen: Seen) -> Grant | None:
+def resolved_grant(joined: list[Body], seen: Observed) -> Grant | None:
     """Returns the grant that the objects for a role, an actor and a project stand for, once each has its id."""
     ids = [live.status.id for live in map(seen.of, joined) if live is not None and live.status.id]
     match ids:
@@ -54,14 +54,14 @@ def resolved_grant(joined: list[Body], seen: Seen) -> Grant | None:
             return None
 
 
-def joined_now(children: Manifests, seen: Seen) -> list[Body]:
+def joined_now(children: Manifests, seen: Observed) -> list[Body]:
     """Returns the objects that the order's RoleAssignment refers to, or its revocation once that child is gone."""
     if assignment := assignment_of(children, seen):
         return revocation.joined_by(korc.declared_resource(assignment), children.plane.namespace)
     return [body for revoking in revocation.revocations(children.marks, seen) for body in revoking.joined]
 
 
-def made_grant(children: Manifests, seen: Seen) -> Grant | None:
+def made_grant(children: Manifests, seen: Observed) -> Grant | None:
     """Returns the grant that the order's children keep or are revoking. None without such children, or without ids."""
     assignment = assignment_of(children, seen)
     reported = reported_grant(assignment) if assignment else None
@@ -77,7 +77,7 @@ def lease(children: Manifests, grant: Grant) -> dict[str, Any]:
     return reference(LEASE, children.plane.namespace, name)
 
 
-def own_leases(children: Manifests, seen: Seen) -> list[Child]:
+def own_leases(children: Manifests, seen: Observed) -> list[Child]:
     claims = (live for live in seen.of_kind(LEASE) if live.metadata.labels.get(CLAIMS) == GRANT)
     return [live for live in claims if _is_own(live, children)]
 
@@ -87,7 +87,7 @@ def _is_own(live: Child, children: Manifests) -> bool:
     return live.metadata.namespace == children.plane.namespace and children.marks.own(live.metadata)
 
 
-def foreign_lease(children: Manifests, grant: Grant | None, seen: Seen) -> Child | None:
+def foreign_lease(children: Manifests, grant: Grant | None, seen: Observed) -> Child | None:
     """Returns the grant's oldest Lease if another order has it."""
     if grant is None:
         return None
@@ -100,7 +100,7 @@ def foreign_lease(children: Manifests, grant: Grant | None, seen: Seen) -> Child
     return None if _is_own(oldest, children) else oldest
 
 
-def taking(order: OrderRef, children: Manifests, grant: Grant, seen: Seen) -> tuple[Write, ...]:
+def taking(order: OrderRef, children: Manifests, grant: Grant, seen: Observed) -> tuple[Write, ...]:
     """Returns the next write with which the order gets this grant's Lease, and no other. Empty once it has.
 
     The Lease must not be known to be foreign. If it turns out to be, its creation reads it instead.
@@ -113,32 +113,32 @@ def taking(order: OrderRef, children: Manifests, grant: Grant, seen: Seen) -> tu
     if live is None:
         labels = {**children.marks.labels, CLAIMS: GRANT}
         meta = {**wanted["metadata"], "labels": labels, "annotations": {GRANT_IDS: str(grant)}}
-        creation = write(Act.CREATE, {**wanted, "metadata": meta, "spec": spec})
-        return (creation, write(Act.READ_BESIDE_PLANES, wanted)) if grant.to_group else (creation,)
+        creation = write(WriteOperation.CREATE, {**wanted, "metadata": meta, "spec": spec})
+        return (creation, write(WriteOperation.READ_BESIDE_PLANES, wanted)) if grant.to_group else (creation,)
     if live.spec.get("holderIdentity") != order.workflow_id:
         return (patch(wanted, {"spec": spec}),)  # the order's cluster has got another name
     return ()
 
 
-def releasing_others(children: Manifests, grant: Grant, seen: Seen) -> tuple[Write, ...]:
+def releasing_others(children: Manifests, grant: Grant, seen: Observed) -> tuple[Write, ...]:
     """Releases the Lease of the order's former grant, after its role, actor or project has got a new id."""
     name = lease(children, grant)["metadata"]["name"]
     return _releasing([live for live in own_leases(children, seen) if live.metadata.name != name])
 
 
-def releasing_all(children: Manifests, seen: Seen) -> tuple[Write, ...]:
+def releasing_all(children: Manifests, seen: Observed) -> tuple[Write, ...]:
     """Releases the order's Leases, after an order of another plane has come first."""
     return _releasing(own_leases(children, seen))
 
 
 def _releasing(leases: list[Child]) -> tuple[Write, ...]:
-    return tuple(write(Act.DELETE, reference_to(live)) for live in leases)
+    return tuple(write(WriteOperation.DELETE, reference_to(live)) for live in leases)
 
 
 # -- leaving a grant --------------------------------------------------------------------------------------------------
 
 
-def leaving_grant(children: Manifests, seen: Seen) -> tuple[Write, ...]:
+def leaving_grant(children: Manifests, seen: Observed) -> tuple[Write, ...]:
     """Returns the writes after which a removal of the order's children leaves the grant in Keystone."""
     writes = []
     for child in seen.of_kind(KORC_ROLE_ASSIGNMENT):
@@ -147,11 +147,13 @@ def leaving_grant(children: Manifests, seen: Seen) -> tuple[Write, ...]:
         # With a login, K-ORC would grant the role again at this write, even if its owner has just revoked it.
         writes.append(detach(child) if child.deleting else detach_without_login(child, _LEFT))
     for revoking in revocation.revocations(children.marks, seen):
-        writes.append(write(Act.DELETE, revoking.child(PROBE)))
+        writes.append(write(WriteOperation.DELETE, revoking.child(PROBE)))
     return tuple(writes)
 
 
-def decide_before_removal(order: OrderRef, children: Manifests, seen: Seen, *, spare: bool = False) -> Removing:
+def decide_before_removal(
+    order: OrderRef, children: Manifests, seen: Observed, *, spare: bool = False
+) -> RemovalDecision:
     """Makes sure that removing the order's children revokes only its own grant. Nothing is left once that is so.
 
     It also releases the Lease as soon as the grant is proved gone.
@@ -177,10 +179,10 @@ def decide_before_removal(order: OrderRef, children: Manifests, seen: Seen, *, s
         writes = ()
     else:
         return _await_ids(children, seen)
-    return Removing(writes=writes, left=("ownership of the role assignment to be resolved",) if writes else ())
+    return RemovalDecision(writes=writes, left=("ownership of the role assignment to be resolved",) if writes else ())
 
 
-def _former_project(grant: Grant, children: Manifests, seen: Seen) -> str:
+def _former_project(grant: Grant, children: Manifests, seen: Observed) -> str:
     """Returns the id of the project on which the order first granted the role, if K-ORC has replaced that project.
 
     K-ORC does so after a restore if the project was renamed. `grant` then has the new id, and the order's Lease still
@@ -195,16 +197,16 @@ def _former_project(grant: Grant, children: Manifests, seen: Seen) -> str:
     return ""
 
 
-def _await_ids(children: Manifests, seen: Seen) -> Removing:
+def _await_ids(children: Manifests, seen: Observed) -> RemovalDecision:
     """Waits for the ids of a grant that may be another order's. It does not wait if one of them cannot be found."""
     joined = [seen.of(body) for body in joined_now(children, seen)]
     existing = [live for live in joined if live is not None]
     if len(existing) < len(joined) or any(confirmation.cannot_resolve(live, seen) for live in existing):
-        return Removing()
+        return RemovalDecision()
     left = (
         f"{mention(reference_to(live))} to be found, because the role assignment may belong to another order"
         f" ({korc.quoted(live)})"
         for live in existing
         if not live.status.id
     )
-    return Removing(left=tuple(left))
+    return RemovalDecision(left=tuple(left))

@@ -15,7 +15,7 @@ from workflows.keystoneroleassignment import claim, reasons
 from workflows.keystoneroleassignment.group import group_key, group_of
 from workflows.keystoneroleassignment.refusals import refuse
 from workflows.reconcile.naming import keystone_name_key, order_named
-from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.observed import Body, Observed
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Verdict
@@ -69,7 +69,7 @@ def possible_sharers(inputs: StepInput, siblings: Sequence[Body]) -> set[str]:
     return {meta["name"] for meta in metadata if not meta.get("deletionTimestamp")} - {inputs.ref.name}
 
 
-def is_shared(order: OrderRef, children: Manifests, sharers: set[str], seen: Seen) -> bool:
+def is_shared(order: OrderRef, children: Manifests, sharers: set[str], seen: Observed) -> bool:
     """True if the assignment of one of these orders keeps the same grant. The teardown then leaves it to that order.
 
     Such an assignment is from an earlier release or a backup, and its order is paused, frozen or not reconciled yet.

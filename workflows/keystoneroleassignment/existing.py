@@ -12,12 +12,12 @@ from workflows.api.kinds import KORC_ROLE_ASSIGNMENT
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup, projects
-from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
+from workflows.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 from workflows.keystone.manifests import imported
 from workflows.keystone.provision import probing
 from workflows.keystoneroleassignment import reasons
-from workflows.reconcile.decision import Act, write
-from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.decision import WriteOperation, write
+from workflows.reconcile.observed import Body, Observed
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
@@ -44,7 +44,7 @@ def check_consent(order: OrderRef, plane: ControlPlane, project: Child | None) -
     return not_ready(reasons.ASSIGNMENT_READY, reasons.PROJECT_NOT_ALLOWED, message, REFRESH_SECONDS)
 
 
-def decide_ungranted(assignment: Body, described: str, children: Manifests, seen: Seen) -> ChildState:
+def decide_ungranted(assignment: Body, described: str, children: Manifests, seen: Observed) -> ChildState:
     """Returns READY once Keystone is shown to lack the grant that `assignment` would make, and COLLISION if it has it.
 
     described  the grant, for messages: `role 'member' of group …`
@@ -54,13 +54,15 @@ def decide_ungranted(assignment: Body, described: str, children: Manifests, seen
     proof = lookup.proof_for(children.name(_PROOF), KORC_ROLE_ASSIGNMENT, children.marks, plane, plane.cred_ref)
     message = f"Checking whether the {described} is already assigned in Keystone"
     match look_up(Lookup(probes=[probe], proof=proof, marks=children.marks, message=message), seen):
-        case Asking() as asking:
+        case LookupPending() as asking:
             return asking.state()
-        case Found(live):
+        case ResourceFound(live):
             repeat = probing.repeat_if_stale(probe, live, seen)
             return ChildState(phase=Phase.COLLISION, message=_describe_collision(described), writes=repeat)
-        case Gone(proved) if korc.age(proved, seen.now) > 2 * lookup.TRUST:
-            return Asking(message, (write(Act.DELETE, probe),)).state()  # the order was interrupted after the proof
+        case ResourceGone(proved) if korc.age(proved, seen.now) > 2 * lookup.TRUST:
+            return LookupPending(
+                message, (write(WriteOperation.DELETE, probe),)
+            ).state()  # the order was interrupted after the proof
         case _:
             return ChildState(phase=Phase.READY)
 

@@ -15,11 +15,11 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import binding, korc
+from workflows.keystone import korc, role_assignment
 from workflows.keystone.child import decide_child
 from workflows.keystoneroleassignment import manifests
-from workflows.reconcile.decision import Act, write
-from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.decision import WriteOperation, write
+from workflows.reconcile.observed import Body, Observed
 
 _NO_SUCH_GROUP = "Could not find group"
 """The text of Keystone's own 404, which a gateway's 404 lacks."""
@@ -37,18 +37,18 @@ def group_key(group: Group) -> tuple[str, str]:
     return _without_case(group.name), _without_case(group.domain_name)
 
 
-def decide_group(group: Group, assignment: Body, children: Manifests, seen: Seen) -> ChildState:
+def decide_group(group: Group, assignment: Body, children: Manifests, seen: Observed) -> ChildState:
     """Imports the domain and then the group. The assignment must not be written before the state is READY."""
     domain = manifests.domain(children, group)
     state = decide_child(domain, children.marks, seen)
-    state = binding.repeat_if_lost(state, domain, assignment, children.marks, seen) or state
+    state = role_assignment.repeat_if_lost(state, domain, assignment, children.marks, seen) or state
     state = _as_named(state, group.domain_name, f"domain {group.domain_name!r}")
     if not state.ready:
         return state
 
     imported = manifests.group(children, group)
     state = decide_child(imported, children.marks, seen, {"domainID": domain})
-    state = binding.repeat_if_lost(state, imported, assignment, children.marks, seen) or state
+    state = role_assignment.repeat_if_lost(state, imported, assignment, children.marks, seen) or state
     state = _as_named(state, group.name, str(group))
     if not state.ready or state.child is None:
         return state
@@ -58,11 +58,11 @@ def decide_group(group: Group, assignment: Body, children: Manifests, seen: Seen
     if is_gone and not korc.just_fetched(state.child, seen.now):
         # K-ORC would try the former id forever, also if the group is created again.
         message = f"The {group} was deleted in Keystone before the role was assigned. Looking up the group again."
-        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, imported),))
+        return ChildState(phase=Phase.WAITING, message=message, writes=(write(WriteOperation.DELETE, imported),))
     return state
 
 
-def imports_another(group: Group, children: Manifests, seen: Seen) -> bool:
+def imports_another(group: Group, children: Manifests, seen: Observed) -> bool:
     """True if the order's import of the group, or of its domain, searches for a name other than the ordered one."""
     for wanted in (manifests.domain(children, group), manifests.group(children, group)):
         live = seen.of(wanted)

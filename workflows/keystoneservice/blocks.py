@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Any
 
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.keystoneservice import reasons
 from workflows.keystoneservice.gates import undeclared
 from workflows.reconcile.decision import Decision
@@ -20,7 +20,7 @@ class BlockCondition:
     type: str
     waiting: str
 
-    def while_sweeping(self, sweep: Removing) -> Decision | None:
+    def while_sweeping(self, sweep: RemovalDecision) -> Decision | None:
         """Returns the False condition while children that the spec no longer declares are being removed, or None."""
         if not sweep.left:
             return None
@@ -30,7 +30,7 @@ class BlockCondition:
         )
         return self._wait(message, sweep)
 
-    def while_replacing(self, sweep: Removing, former: str, status: dict[str, Any]) -> Decision:
+    def while_replacing(self, sweep: RemovalDecision, former: str, status: dict[str, Any]) -> Decision:
         """Returns the False condition while the children of an earlier spec, which had other names, are removed.
 
         former  names those children in the message
@@ -40,12 +40,12 @@ class BlockCondition:
         message = f"The order previously declared {former}, which must be removed first. Waiting for {left}"
         return replace(self._wait(message, sweep), fields={self.field: status})
 
-    def when_undeclared(self, sweep: Removing) -> Decision:
+    def when_undeclared(self, sweep: RemovalDecision) -> Decision:
         """Removes the status of a block that the spec lacks. Its condition is True once its children are gone."""
         decision = self.while_sweeping(sweep) or Decision(verdict=undeclared(self.field))
         return replace(decision, fields={self.field: None})
 
-    def _wait(self, message: str, sweep: Removing) -> Decision:
+    def _wait(self, message: str, sweep: RemovalDecision) -> Decision:
         return Decision(verdict=not_ready(self.type, self.waiting, message), writes=sweep.writes, linger=sweep.linger)
 
 

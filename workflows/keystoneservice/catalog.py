@@ -7,19 +7,19 @@ from dataclasses import replace
 
 from workflows.api.child import Child
 from workflows.api.orders.keystoneservice import Catalog, CatalogStatus, EndpointStatus
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import recreate
 from workflows.keystone.child import reasons_by_phase
 from workflows.keystone.provision import adoption, provisioning
 from workflows.keystone.services import same_type
-from workflows.keystone.services.catalog import Entry, decide_condition, decide_endpoints
+from workflows.keystone.services.catalog import CatalogManifests, decide_condition, decide_endpoints
 from workflows.keystoneservice import manifests, reasons
 from workflows.keystoneservice.blocks import CATALOG_CONDITION
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen
-from workflows.reconcile.unknown import with_remarks
+from workflows.reconcile.observed import Observed
+from workflows.reconcile.unmanaged_children import with_remarks
 
 _REASONS = reasons_by_phase(
     error=reasons.CATALOG_ERROR,
@@ -30,7 +30,7 @@ _REASONS = reasons_by_phase(
 
 
 def decide_catalog(
-    order: ServiceOrder, catalog: Catalog | None, seen: Seen, sweep: Removing, former: str = ""
+    order: ServiceOrder, catalog: Catalog | None, seen: Observed, sweep: RemovalDecision, former: str = ""
 ) -> Decision:
     """Returns the catalog's condition, its new status and the next writes.
 
@@ -62,7 +62,7 @@ def name_other_services(registered: Decision, others: Sequence[Child]) -> Decisi
     return with_remarks(replace(registered, fields={"catalog": catalog}), remark)
 
 
-def _decide_service(order: ServiceOrder, entry: Entry, seen: Seen) -> ChildState:
+def _decide_service(order: ServiceOrder, entry: CatalogManifests, seen: Observed) -> ChildState:
     probed = entry.probed(
         remedy=(
             "Existing services are not adopted automatically. Set spec.catalog.adopt to true to adopt this"
@@ -74,7 +74,7 @@ def _decide_service(order: ServiceOrder, entry: Entry, seen: Seen) -> ChildState
     return provisioning.decide_probed(order.ref, probed, seen)
 
 
-def _status(entry: Entry, seen: Seen, *, with_ids: bool) -> dict[str, object]:
+def _status(entry: CatalogManifests, seen: Observed, *, with_ids: bool) -> dict[str, object]:
     """Builds `status.catalog`, with one row for each declared interface. Unknown ids are empty."""
     endpoints = []
     for declared in entry.endpoints:

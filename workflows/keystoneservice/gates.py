@@ -18,13 +18,13 @@ BLOCKS = {
 """Each block of the spec, its condition, and that condition's reason while it is undeclared."""
 
 
-def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.Gate | None:
+def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.GateFailure | None:
     """Returns why the order is frozen, or None if its ControlPlane allows the namespace to register services."""
     if plane is None:
         return gates.plane_not_found(plane_key)
     if plane.registers(order.namespace):
         return None
-    return gates.Gate(
+    return gates.GateFailure(
         reason=reasons.NAMESPACE_NOT_ALLOWED,
         message=(
             f"ControlPlane {plane_key} does not allow namespace {order.namespace!r} to register services. The order is"

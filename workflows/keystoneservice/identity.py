@@ -27,7 +27,7 @@ from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins.passwords import STEM
 from workflows.reconcile.decision import Write
 from workflows.reconcile.naming import claim_name, keystone_name_key
-from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.observed import Body, Observed
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import StepInput
 
@@ -71,7 +71,7 @@ _AS_IF_NEVER_EDITED = _Claimed(
 
 
 def former_identity(
-    order: ServiceOrder, block: Catalog | Account | None, seen: Seen, claims: frozenset[str]
+    order: ServiceOrder, block: Catalog | Account | None, seen: Observed, claims: frozenset[str]
 ) -> FormerIdentity:
     """Returns the block's children that were made for an earlier spec.
 
@@ -86,7 +86,7 @@ def former_identity(
     return _former(order, block, claimed, seen)
 
 
-def may_have_former_identity(order: ServiceOrder, block: Catalog | Account | None, seen: Seen) -> bool:
+def may_have_former_identity(order: ServiceOrder, block: Catalog | Account | None, seen: Observed) -> bool:
     """True if a child's name differs from the spec, so that the child may have been made for an earlier spec.
 
     Only then does the step have to read the Leases that `deciding_claims` names.
@@ -96,7 +96,7 @@ def may_have_former_identity(order: ServiceOrder, block: Catalog | Account | Non
     return bool(_former(order, block, _AS_IF_NEVER_EDITED, seen).names)
 
 
-def deciding_claims(order: ServiceOrder, block: Catalog | Account | None, seen: Seen) -> tuple[str, ...]:
+def deciding_claims(order: ServiceOrder, block: Catalog | Account | None, seen: Observed) -> tuple[str, ...]:
     """Returns the names of the Leases that `former_identity` needs.
 
     They are the claims on the names in the spec, and those on the names that the children have now.
@@ -151,7 +151,7 @@ def cited_ids(status: Mapping[str, Any]) -> frozenset[str]:
     return frozenset(catalog.get("otherServiceIDs") or ())
 
 
-def domain_in_use(order: ServiceOrder, seen: Seen) -> str:
+def domain_in_use(order: ServiceOrder, seen: Observed) -> str:
     """Returns the name of the K-ORC Domain that the existing User or Project refers to. Empty if there is none."""
     possible = (order.children.name("domain"), order.plane.domain_handle)
     for child in _user_and_project(order, seen):
@@ -167,13 +167,13 @@ def resource_of(spec: dict[str, Any]) -> dict[str, Any]:
     return spec.get("resource") or imported.get("filter") or {}
 
 
-def _former(order: ServiceOrder, block: Catalog | Account, claimed: _Claimed, seen: Seen) -> FormerIdentity:
+def _former(order: ServiceOrder, block: Catalog | Account, claimed: _Claimed, seen: Observed) -> FormerIdentity:
     if isinstance(block, Catalog):
         return _former_service(order, block, claimed, seen)
     return _former_account(order, block, claimed, seen)
 
 
-def _former_service(order: ServiceOrder, catalog: Catalog, claimed: _Claimed, seen: Seen) -> FormerIdentity:
+def _former_service(order: ServiceOrder, catalog: Catalog, claimed: _Claimed, seen: Observed) -> FormerIdentity:
     """Returns the Service and its endpoints if the order has made it under another name or type."""
     service = order.children.own(KORC_SERVICE, "service", seen)
     if service is None:
@@ -189,7 +189,7 @@ def _former_service(order: ServiceOrder, catalog: Catalog, claimed: _Claimed, se
     return FormerIdentity(_names(order, _WITH_SERVICE, seen), description)
 
 
-def _former_account(order: ServiceOrder, account: Account, claimed: _Claimed, seen: Seen) -> FormerIdentity:
+def _former_account(order: ServiceOrder, account: Account, claimed: _Claimed, seen: Observed) -> FormerIdentity:
     """Returns the account's children that were made for another domain, project or user than the spec has now.
 
     A User refers to its Project, and both refer to their Domain. So a former domain takes project and user with it, and
@@ -216,7 +216,7 @@ def _former_account(order: ServiceOrder, account: Account, claimed: _Claimed, se
     return FormerIdentity()
 
 
-def _describe_former_domain(order: ServiceOrder, account: Account, seen: Seen) -> str:
+def _describe_former_domain(order: ServiceOrder, account: Account, seen: Observed) -> str:
     """Names the domain that the existing user or project is in, if the spec has another. Empty otherwise.
 
     They refer either to the plane's import of its admin domain, or to an import that the order has made for itself.
@@ -269,7 +269,7 @@ def _declared_and_claimed(order: ServiceOrder, block: Catalog | Account, claims:
     return kinds
 
 
-def _live_claims(order: ServiceOrder, block: Catalog | Account, seen: Seen) -> dict[str, Kind]:
+def _live_claims(order: ServiceOrder, block: Catalog | Account, seen: Observed) -> dict[str, Kind]:
     """Returns the claims on the names that the block's children have now, each with the kind of its child."""
     if isinstance(block, Account):
         domain = _live_domain(order, seen)
@@ -290,7 +290,7 @@ def _service_claims(order: ServiceOrder, catalog: Catalog) -> tuple[str, ...]:
     return entry.claim, entry.folded_claim
 
 
-def _live_domain(order: ServiceOrder, seen: Seen) -> str:
+def _live_domain(order: ServiceOrder, seen: Observed) -> str:
     """Returns the name in Keystone of the domain that the existing user and project are in."""
     own_import = order.children.own(KORC_DOMAIN, "domain", seen)
     if own_import is None or domain_in_use(order, seen) != own_import.metadata.name:
@@ -298,7 +298,7 @@ def _live_domain(order: ServiceOrder, seen: Seen) -> str:
     return _name(own_import) or order.plane.admin_domain
 
 
-def _user_and_project(order: ServiceOrder, seen: Seen) -> list[Child]:
+def _user_and_project(order: ServiceOrder, seen: Observed) -> list[Child]:
     children = (order.children.own(KORC_USER, "user", seen), order.children.own(KORC_PROJECT, "project", seen))
     return [child for child in children if child is not None]
 
@@ -320,7 +320,7 @@ def _describe(*children: Child | None) -> list[str]:
     return [f"{child.kind.kind.lower()} {_name(child)!r}" for child in children if child is not None]
 
 
-def _names(order: ServiceOrder, suffixes: tuple[str, ...], seen: Seen) -> frozenset[str]:
+def _names(order: ServiceOrder, suffixes: tuple[str, ...], seen: Observed) -> frozenset[str]:
     """Returns the names of the order's existing children that have one of these suffixes."""
     whole_names = {order.children.name(suffix) for suffix in suffixes}
     beginnings = tuple(name for name in whole_names if name.endswith(("-", "-v")))

@@ -11,16 +11,16 @@ from workflows.declaration.steps import Step
 from workflows.keystoneservice import gates
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.reconcile.inherited import Inherited
-from workflows.reconcile.observed import Body, Seen
-from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.inherited import InheritedMetadata
+from workflows.reconcile.observed import Body, Observed
+from workflows.reconcile.payloads import ObservedOrder
 from workflows.reconcile.verdict import Outcome
 
 DEFERRED = "c5c3.io/deferred-metadata"
 """Annotation of the source Secret: the digest of the order's labels and annotations at the time of the upgrade."""
 
 
-def is_metadata_deferred(order: ServiceOrder, seen: Seen) -> bool:
+def is_metadata_deferred(order: ServiceOrder, seen: Observed) -> bool:
     """True if the ExternalSecret may still go without the order's labels and annotations.
 
     That is so if an earlier release has created the delivery, and the order's labels and annotations are unchanged
@@ -38,14 +38,14 @@ def is_metadata_deferred(order: ServiceOrder, seen: Seen) -> bool:
     return source.metadata.annotations.get(DEFERRED) == digest
 
 
-def with_deferral_recorded(source: Body, order: ServiceOrder, seen: Seen) -> Body:
+def with_deferral_recorded(source: Body, order: ServiceOrder, seen: Observed) -> Body:
     """Adds the `DEFERRED` annotation to the source Secret's manifest while `is_metadata_deferred` is True."""
     if not is_metadata_deferred(order, seen):
         return source
-    return Inherited(annotations={DEFERRED: order.inherited.digest}).onto(source)
+    return InheritedMetadata(annotations={DEFERRED: order.inherited.digest}).onto(source)
 
 
-def outcome_without_activity(step: Step, order: OrderSeen) -> Outcome | None:
+def outcome_without_activity(step: Step, order: ObservedOrder) -> Outcome | None:
     """Returns the outcome of a step that earlier releases skipped, so that their histories replay. None for any other.
 
     They ran no activity for a block that the spec does not declare, once that block's children were gone.

@@ -26,16 +26,16 @@ from workflows.api.secret import SecretMetadata
 from workflows.children.manifests import Manifests
 from workflows.delivery.secret import delivered_name
 from workflows.keystone.manifests import imported, managed
-from workflows.keystone.services.catalog import Entry, Suffixes
+from workflows.keystone.services.catalog import CatalogManifests, EndpointSuffixes
 from workflows.logins.passwords import GENERATION, STEM
-from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.inherited import InheritedMetadata
 from workflows.reconcile.naming import claim_name, keystone_name_key
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import Marks, owners
+from workflows.reconcile.ownership import OwnershipMarks, owners
 
 Body = dict[str, Any]
 
-ENDPOINT_SUFFIXES = Suffixes(plain="endpoint-{}", regional="region-ep-{}")
+ENDPOINT_SUFFIXES = EndpointSuffixes(plain="endpoint-{}", regional="region-ep-{}")
 """CobaltCore gives its endpoints the same names, so either program can continue with the other's children."""
 
 
@@ -55,23 +55,23 @@ class ServiceOrder:
     namespace_uid: str = ""
     plane: ControlPlane
     domain_in_use: str = ""
-    inherited: Inherited = field(default_factory=Inherited)
+    inherited: InheritedMetadata = field(default_factory=InheritedMetadata)
     explicit: SecretMetadata = field(default_factory=SecretMetadata)
     spec: KeystoneServiceSpec | None = None
     paused: bool = False
 
     @property
-    def secret_metadata(self) -> Inherited:
+    def secret_metadata(self) -> InheritedMetadata:
         """The labels and annotations for the delivered Secret, which gets them from its ExternalSecret."""
         return self.inherited.overridden_by(self.explicit)
 
     @property
-    def source_metadata(self) -> Inherited:
+    def source_metadata(self) -> InheritedMetadata:
         """The same for the source Secret. It gets no explicit annotations, because replicators would then copy it."""
         return self.inherited.overridden_by(SecretMetadata(labels=self.explicit.labels))
 
     @cached_property
-    def marks(self) -> Marks:
+    def marks(self) -> OwnershipMarks:
         return marks(self.ref, self.uid)
 
     @cached_property
@@ -97,11 +97,11 @@ def labels(order: OrderRef) -> dict[str, str]:
     return {f"{stem}-name": order.name, f"{stem}-namespace": order.namespace}
 
 
-def marks(order: OrderRef, uid: str) -> Marks:
+def marks(order: OrderRef, uid: str) -> OwnershipMarks:
     """Returns the labels and names by which an object is recognised as a child of the order."""
     # The delivered Secret has this name and these labels too. It is no child, because External Secrets removes it.
     also = ((EXTERNAL_SECRET, delivered_name(order)),)
-    return Marks(labels=labels(order), prefix=prefix(order), also=also, owner=uid)
+    return OwnershipMarks(labels=labels(order), prefix=prefix(order), also=also, owner=uid)
 
 
 def metadata(order: ServiceOrder, name: str, namespace: str, annotations: dict[str, str] | None = None) -> Body:
@@ -119,8 +119,8 @@ def _owners(order: ServiceOrder, namespace: str) -> list[Body]:
     return owners("KeystoneService", namespace, order.ref.name, order.uid, order.namespace_uid)
 
 
-def entry(order: ServiceOrder, catalog: Catalog) -> Entry:
-    return Entry(
+def entry(order: ServiceOrder, catalog: Catalog) -> CatalogManifests:
+    return CatalogManifests(
         children=order.children,
         type=catalog.service_type,
         name=catalog.effective_name(order.ref.name),

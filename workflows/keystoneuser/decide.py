@@ -21,7 +21,7 @@ from workflows.logins import passwords
 from workflows.logins.schedule import next_rotation
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.observed import Body, Observed
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.times import nearest
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
@@ -33,7 +33,7 @@ _REASONS = reasons_by_phase(
     error=reasons.ERROR, collision=reasons.COLLISION, failed=reasons.FAILED, waiting=reasons.WAITING
 )
 
-FindDelay = Callable[[Child, Seen], schedule.Delay | None]
+FindDelay = Callable[[Child, Observed], schedule.RotationDelay | None]
 """Returns what a rotation of this User's password has to wait for, or None."""
 
 
@@ -63,11 +63,11 @@ class UserOrder:
     def delivered(self) -> Body:
         return delivered_reference(self.inputs.ref)
 
-    def wanted(self, seen: Seen) -> schedule.Wanted:
+    def wanted(self, seen: Observed) -> schedule.WantedGeneration:
         """Returns the generation of the password that the User is to have."""
         wanted = schedule.wanted_generation(self.children, self.spec, self.status, self.delivered, seen)
         if self.inputs.order.paused:
-            return schedule.Wanted(max(wanted.lowest, wanted.requested))
+            return schedule.WantedGeneration(max(wanted.lowest, wanted.requested))
         return wanted
 
 
@@ -90,7 +90,7 @@ def check_not_reserved(order: UserOrder) -> Verdict | None:
     return not_ready(reasons.USER_READY, reasons.COLLISION, message, REFRESH_SECONDS)
 
 
-def decide(order: UserOrder, find_delay: FindDelay, seen: Seen) -> Decision:
+def decide(order: UserOrder, find_delay: FindDelay, seen: Observed) -> Decision:
     """Returns the order's condition, its new status and the next writes."""
     children = order.children
     live = children.own(KORC_USER, "user", seen)
@@ -128,7 +128,7 @@ def decide(order: UserOrder, find_delay: FindDelay, seen: Seen) -> Decision:
     return replace(decision, writes=writes, fields=status.model_dump(mode="json", by_alias=True))
 
 
-def report_store_fault(order: UserOrder, fault: str, seen: Seen) -> Verdict:
+def report_store_fault(order: UserOrder, fault: str, seen: Observed) -> Verdict:
     """Returns the condition of a provisioned user while the secret store is not ready.
 
     Other orders keep using a user that reports `SecretStoreNotReady`, so a problem of the user itself takes precedence.
@@ -141,20 +141,20 @@ def report_store_fault(order: UserOrder, fault: str, seen: Seen) -> Verdict:
     return not_ready(reasons.USER_READY, reasons.STORE_NOT_READY, fault)
 
 
-def _may_log_in(user: Child | None, seen: Seen) -> bool:
+def _may_log_in(user: Child | None, seen: Observed) -> bool:
     if user is None or user.deleting:
         return False
     return not adoption.declares_disabled(user) and not passwords.has_expired(user, seen.now)
 
 
-def _user(order: UserOrder, generation: int) -> probing.Probed:
+def _user(order: UserOrder, generation: int) -> probing.ManagedResource:
     children = order.children
-    return probing.Probed(
+    return probing.ManagedResource(
         child=manifests.user(children, order.name, generation),
         probe=manifests.probe(children, order.name),
         claim=manifests.claim(children.plane, order.name),
         marks=children.marks,
-        wording=probing.Wording(
+        wording=probing.MessageParts(
             named=f"user {order.name!r}",
             where=f"domain {children.plane.admin_domain!r}",
             remedy="An order never takes over an existing user. Delete this order and pick another userName.",
@@ -168,7 +168,7 @@ def _user(order: UserOrder, generation: int) -> probing.Probed:
     )
 
 
-def _status(order: UserOrder, live: Child | None, seen: Seen) -> KeystoneUserStatus:
+def _status(order: UserOrder, live: Child | None, seen: Observed) -> KeystoneUserStatus:
     generation = order.status.password_generation  # it changes only once Keystone has the next password
     if live is not None and passwords.is_applied(order.children, live, passwords.generation_of(live)):
         generation = passwords.generation_of(live)
@@ -190,7 +190,9 @@ def _rotation_refused(user: Child, status: KeystoneUserStatus) -> Decision:
     return Decision(verdict=not_ready(reasons.USER_READY, reasons.ROTATION_REFUSED, message))
 
 
-def _provisioned(order: UserOrder, status: KeystoneUserStatus, delay: schedule.Delay | None, seen: Seen) -> Decision:
+def _provisioned(
+    order: UserOrder, status: KeystoneUserStatus, delay: schedule.RotationDelay | None, seen: Observed
+) -> Decision:
     cause = "requested" if order.wanted(seen).requested else "scheduled"
     waits = f"; the {cause} password rotation waits until {delay.until}" if delay else ""
     verdict = Verdict(

@@ -17,7 +17,7 @@ from workflows.logins.clouds import DOCUMENT
 from workflows.logins.delivery import layout
 from workflows.reconcile.naming import claim_name
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.payloads import ObservedOrder
 
 LAYOUT = layout((DOCUMENT, "password"), "credentials", reasons.WAITING)
 
@@ -39,7 +39,7 @@ def claim(plane: ControlPlane, name: str) -> str:
     return claim_name(plane.key, "User", plane.admin_domain, name)
 
 
-def reported_claim(ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> str:
+def reported_claim(ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> str:
     """Returns the name of the Lease that the order holds once its status has a `userID`. Empty before that."""
     if plane is None or not order.status.get("userID"):
         return ""

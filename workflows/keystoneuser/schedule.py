@@ -24,12 +24,12 @@ from workflows.delivery.external_secrets import preflight
 from workflows.logins import passwords
 from workflows.logins.schedule import RotationCause, is_due, is_revoked, next_rotation, rotation_cause
 from workflows.reconcile.decision import Write
-from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.observed import Body, Observed, mention
 from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
 
 
 @dataclass(frozen=True)
-class Delay:
+class RotationDelay:
     """Why a rotation cannot begin yet.
 
     until  completes the message "the … password rotation waits until"
@@ -41,7 +41,7 @@ class Delay:
     linger: bool = False
 
 
-class Wanted(NamedTuple):
+class WantedGeneration(NamedTuple):
     """The generation of its password that the User is to have.
 
     lowest     the generation that the User gets in any case
@@ -55,17 +55,17 @@ class Wanted(NamedTuple):
 
     @property
     def highest(self) -> int:
-        """The generation that the User gets unless a `Delay` prevents it."""
+        """The generation that the User gets unless a `RotationDelay` prevents it."""
         return self.lowest + 1 if self.is_due else max(self.lowest, self.requested)
 
 
 def wanted_generation(
-    children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, delivered: Body, seen: Seen
-) -> Wanted:
+    children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, delivered: Body, seen: Observed
+) -> WantedGeneration:
     """Returns the generation that the password is to have, from the spec, a request of `rotate`, and the schedule."""
     user = children.own(KORC_USER, "user", seen)
     if user is None:  # a User that is made again continues the count
-        return Wanted(max(spec.password_generation, status.password_generation or 1))
+        return WantedGeneration(max(spec.password_generation, status.password_generation or 1))
 
     current = passwords.generation_of(user)
     highest_requested = max(spec.password_generation, requested(user))
@@ -78,16 +78,16 @@ def wanted_generation(
             or is_revoked(user)
             or passwords.is_unusable(children, user, delivered, seen)
         ):
-            return Wanted(highest_requested)
-        return Wanted(current, requested=highest_requested)
+            return WantedGeneration(highest_requested)
+        return WantedGeneration(current, requested=highest_requested)
     if cause is RotationCause.UNUSABLE:
-        return Wanted(current + 1)
-    return Wanted(current, is_due=cause is RotationCause.SCHEDULED)
+        return WantedGeneration(current + 1)
+    return WantedGeneration(current, is_due=cause is RotationCause.SCHEDULED)
 
 
 def delay(
-    namespace: str, deleting: Sequence[str], delivery: Delivery | Verdict, unwritable: str, user: Child, seen: Seen
-) -> Delay | None:
+    namespace: str, deleting: Sequence[str], delivery: Delivery | Verdict, unwritable: str, user: Child, seen: Observed
+) -> RotationDelay | None:
     """Returns what a scheduled rotation has to wait for. None if it can begin.
 
     deleting    the names of the user's KeystoneApplicationCredentials that are being deleted
@@ -97,7 +97,7 @@ def delay(
     if deleting:
         names = ", ".join(f'"{name}"' for name in sorted(deleting))
         until = f'KeystoneApplicationCredential(s) {names} in namespace "{namespace}" are deleted'
-        return Delay(f"{until}, because revoking them requires the current password", FROZEN_SECONDS)
+        return RotationDelay(f"{until}, because revoking them requires the current password", FROZEN_SECONDS)
     if isinstance(delivery, Verdict):
         return _until_delivered(delivery)
     verdict = decide_delivery(delivery, seen).verdict
@@ -106,18 +106,18 @@ def delay(
     return until_writable(unwritable) or _until_pushed_again(delivery, user, seen)
 
 
-def until_writable(unwritable: str) -> Delay | None:
+def until_writable(unwritable: str) -> RotationDelay | None:
     """Returns the delay for this reason why a Secret cannot be written. None if the reason is empty."""
     if not unwritable:
         return None
-    return Delay(f"the next password can be delivered. {unwritable.removesuffix('.')}", FROZEN_SECONDS)
+    return RotationDelay(f"the next password can be delivered. {unwritable.removesuffix('.')}", FROZEN_SECONDS)
 
 
-def _until_delivered(verdict: Verdict) -> Delay:
-    return Delay(f"the current password is delivered ({verdict.reason})", verdict.requeue_after or WAIT_SECONDS)
+def _until_delivered(verdict: Verdict) -> RotationDelay:
+    return RotationDelay(f"the current password is delivered ({verdict.reason})", verdict.requeue_after or WAIT_SECONDS)
 
 
-def _until_pushed_again(delivery: Delivery, user: Child, seen: Seen) -> Delay | None:
+def _until_pushed_again(delivery: Delivery, user: Child, seen: Observed) -> RotationDelay | None:
     """Delays the rotation until the current password has been pushed to OpenBao once more. Returns None after that.
 
     This shows that OpenBao could take the next password. The PushSecret's `Ready` does not, as it may predate an
@@ -131,10 +131,10 @@ def _until_pushed_again(delivery: Delivery, user: Child, seen: Seen) -> Delay | 
     if check.passed:
         return None
     writes = () if check.pending else (check.request,)
-    return Delay(f"{mention(push)} has pushed to OpenBao again", writes=writes, linger=True)
+    return RotationDelay(f"{mention(push)} has pushed to OpenBao again", writes=writes, linger=True)
 
 
-def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Seen) -> datetime | None:
+def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Observed) -> datetime | None:
     """Returns the value for `status.lastPasswordRotation`, from which the schedule counts."""
     reported = status.last_password_rotation
     user = children.own(KORC_USER, "user", seen)

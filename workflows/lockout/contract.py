@@ -28,7 +28,7 @@ class LeaseRef(Model):
     name: str
 
 
-class Next(Model):
+class NextPass(Model):
     """The result of `enforce_lockout`. `seconds` is the delay before it runs again, or None if nothing is pending."""
 
     seconds: float | None = None

@@ -17,13 +17,21 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from workflows.api.controlplane import PAUSED, ControlPlane, is_paused
-from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, LockoutPhase, Report, project_entry, version_of
+from workflows.api.lockout import (
+    WHOLE_ORDER,
+    AccessEntry,
+    Lockout,
+    LockoutPhase,
+    LockoutReport,
+    project_entry,
+    version_of,
+)
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind
 from workflows.declaration.references import Spec
 from workflows.keystone.membership import DUPLICATE_ROLE
 from workflows.reconcile.conditions import READY
-from workflows.reconcile.gates import ACCESS_REVOKED, Gate
+from workflows.reconcile.gates import ACCESS_REVOKED, GateFailure
 from workflows.reconcile.order import OrderRef
 
 REFUSED_SECONDS = 45.0
@@ -81,7 +89,7 @@ class TenantOrder:
         return is_paused(self.meta.annotations)
 
     @property
-    def frozen_by(self) -> Gate | None:
+    def frozen_by(self) -> GateFailure | None:
         return self.kind.consent(self.ref, self.plane.key, self.plane)
 
     @property
@@ -149,10 +157,10 @@ class Tenant:
     read_at: datetime | None = None
 
 
-def begun(lockout: Lockout, now: datetime) -> Report:
+def begun(lockout: Lockout, now: datetime) -> LockoutReport:
     """Returns the report that a pass starts from: the last one without its error, or a new one."""
     if lockout.report is None:
-        return Report(requested=lockout.requested, phase=lockout.phase, entered=now)
+        return LockoutReport(requested=lockout.requested, phase=lockout.phase, entered=now)
     return lockout.report.model_copy(update={"trouble": ""})
 
 
@@ -179,13 +187,15 @@ def unready(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
     return frozenset(faults[:_MOST_RECORDED])
 
 
-def disabled_projects(lockout: Lockout, accesses: Sequence[Access]) -> frozenset[str]:
+def disabled_projects(lockout: Lockout, accesses: Sequence[AccessEntry]) -> frozenset[str]:
     """Returns the Lease's list of disabled projects, extended by those that this pass has disabled."""
     entries = [project_entry(access) for access in accesses if access.project_id]
     return frozenset(list(dict.fromkeys([*sorted(lockout.projects), *entries]))[:_MOST_PROJECTS])
 
 
-def after_taking(report: Report, accesses: Sequence[Access], tenant: Tenant, now: datetime) -> Report:
+def after_taking(
+    report: LockoutReport, accesses: Sequence[AccessEntry], tenant: Tenant, now: datetime
+) -> LockoutReport:
     """Returns the report after a pass that revokes access. `tenant` must have been read before that pass."""
     # An order that is created later never runs a step, so it must not reopen the phase.
     waits = [] if report.phase is LockoutPhase.TAKEN else _not_yet_stopped(tenant, report, now)
@@ -195,8 +205,8 @@ def after_taking(report: Report, accesses: Sequence[Access], tenant: Tenant, now
 
 
 def after_giving_back(
-    lockout: Lockout, report: Report, accesses: Sequence[Access], tenant: Tenant, now: datetime
-) -> Report:
+    lockout: Lockout, report: LockoutReport, accesses: Sequence[AccessEntry], tenant: Tenant, now: datetime
+) -> LockoutReport:
     """Returns the report after a pass that restores access."""
     # The orders' status has to show the lockout first, or a status from before it would count as restored.
     waits = [wait for wait in _not_yet_stopped(tenant, report, now) if wait.pending]
@@ -205,7 +215,7 @@ def after_giving_back(
     return _enter_phase(report, phase, now).listing(entries)
 
 
-def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datetime) -> Report:
+def after_restoring(lockout: Lockout, report: LockoutReport, tenant: Tenant, now: datetime) -> LockoutReport:
     """Returns the report while the orders become Ready again. It has the earlier entries, and one for each order."""
     entries = [entry for entry in report.accesses if entry.what not in (WHOLE_ORDER, _ORDERS)]
     unusable = {entry.order for entry in entries if entry.final}
@@ -223,7 +233,7 @@ def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datet
     return _enter_phase(report, phase, now).listing([*entries, *orders])
 
 
-def without_plane(lockout: Lockout, report: Report, now: datetime) -> Report:
+def without_plane(lockout: Lockout, report: LockoutReport, now: datetime) -> LockoutReport:
     """Returns the report for a namespace without a ControlPlane, whose servers and credentials are then unknown.
 
     The request still applies to a ControlPlane that is created there later.
@@ -232,15 +242,15 @@ def without_plane(lockout: Lockout, report: Report, now: datetime) -> Report:
     if report.phase is LockoutPhase.GIVING_BACK:
         # The undo must not finish, because that deletes the Lease while users may still be disabled.
         return report.model_copy(update={"trouble": message})
-    entry = Access(order=_ALL_KINDS, what="all access", final=True, message=message)
+    entry = AccessEntry(order=_ALL_KINDS, what="all access", final=True, message=message)
     return _enter_phase(report, LockoutPhase.RESTORED if lockout.undo else LockoutPhase.TAKEN, now).listing([entry])
 
 
-def is_expired(report: Report, now: datetime) -> bool:
+def is_expired(report: LockoutReport, now: datetime) -> bool:
     return report.phase is LockoutPhase.RESTORED and _age(report, now) >= KEPT_SECONDS
 
 
-def pause(report: Report, now: datetime) -> float | None:
+def pause(report: LockoutReport, now: datetime) -> float | None:
     """Returns the seconds until the next pass, or None if no further pass is needed."""
     if report.phase is LockoutPhase.RESTORED:
         return KEPT_SECONDS
@@ -250,7 +260,7 @@ def pause(report: Report, now: datetime) -> float | None:
     return min(max(FIRST_PAUSE, _age(report, now) / 10), _LONGEST_PAUSE)
 
 
-def _not_yet_stopped(tenant: Tenant, report: Report, now: datetime) -> list[Access]:
+def _not_yet_stopped(tenant: Tenant, report: LockoutReport, now: datetime) -> list[AccessEntry]:
     """Returns a report entry for each order that has not reported the lockout yet, and so may still be writing.
 
     Frozen orders are left out, because they run no steps. Once the phase has lasted `REFUSED_SECONDS`, the entries
@@ -267,15 +277,15 @@ def _not_yet_stopped(tenant: Tenant, report: Report, now: datetime) -> list[Acce
         # An order that was created during the phase never runs a step, even if it has not reported that yet.
         silent = [order for order in silent if not order.is_created_after(report.entered)]
     message = f"the order has not reported {ACCESS_REVOKED} yet, so a reconciliation in progress may still make changes"
-    return [Access(order=order.title, what=WHOLE_ORDER, final=is_late, message=message) for order in silent]
+    return [AccessEntry(order=order.title, what=WHOLE_ORDER, final=is_late, message=message) for order in silent]
 
 
-def _projects_without_child(lockout: Lockout, accesses: Sequence[Access]) -> list[Access]:
+def _projects_without_child(lockout: Lockout, accesses: Sequence[AccessEntry]) -> list[AccessEntry]:
     """Returns an entry for each project that the lockout has disabled, and that a pass of the undo has not found."""
     found = {access.project_id for access in accesses}
     unfinished = {access.order for access in accesses if access.pending}
     return [
-        Access(
+        AccessEntry(
             order=order,
             what=f"project {project_id}",
             final=True,
@@ -287,12 +297,12 @@ def _projects_without_child(lockout: Lockout, accesses: Sequence[Access]) -> lis
     ]
 
 
-def _restored(lockout: Lockout, order: TenantOrder, unusable: set[str], waited: float) -> Access:
+def _restored(lockout: Lockout, order: TenantOrder, unusable: set[str], waited: float) -> AccessEntry:
     """Returns the report's entry for one order after an undo: done, still awaited, or given up with a cause.
 
     unusable  the titles of the orders that are not allowed, or whose user, project or endpoint the undo has not enabled
     """
-    entry = Access(order=order.title, what=WHOLE_ORDER)
+    entry = AccessEntry(order=order.title, what=WHOLE_ORDER)
     if order.complete:
         return entry.model_copy(update={"done": True})
     if obstacle := _obstacle(lockout, order):
@@ -329,13 +339,13 @@ def _obstacle(lockout: Lockout, order: TenantOrder) -> str:
     return ""
 
 
-def _of_cluster(message: str) -> Access:
-    return Access(order=_ALL_KINDS, what=_ORDERS, message=message)
+def _of_cluster(message: str) -> AccessEntry:
+    return AccessEntry(order=_ALL_KINDS, what=_ORDERS, message=message)
 
 
-def _enter_phase(report: Report, phase: LockoutPhase, now: datetime) -> Report:
+def _enter_phase(report: LockoutReport, phase: LockoutPhase, now: datetime) -> LockoutReport:
     return report if phase is report.phase else report.model_copy(update={"phase": phase, "entered": now})
 
 
-def _age(report: Report, now: datetime) -> float:
+def _age(report: LockoutReport, now: datetime) -> float:
     return (now - report.entered).total_seconds()

@@ -19,17 +19,17 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT, KORC_PROJECT
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
-from workflows.children.progress import Progress, done, impossible, pending
+from workflows.children.progress import LockoutProgress, done, impossible, pending
 from workflows.children.state import Phase
 from workflows.keystone import korc, lookup
 from workflows.keystone.child import decide_child, retry_latched, switch_login, unlatch
-from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
+from workflows.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 from workflows.keystone.provision import adoption
-from workflows.reconcile.decision import Act, Write, annotate, patch, write
-from workflows.reconcile.observed import Body, Seen, reference_to
+from workflows.reconcile.decision import Write, WriteOperation, annotate, patch, write
+from workflows.reconcile.observed import Body, Observed, reference_to
 
 BEFORE = "c5c3.io/before-lockout"
-"""Annotation of the child: a value of `Before`."""
+"""Annotation of the child: a value of `StateBeforeLockout`."""
 
 _READ_FOR = "c5c3.io/read-for-lockout"
 """Annotation of the child: the time of the last request for which an import has read its resource."""
@@ -40,7 +40,7 @@ _HELPER = "-lockout"
 """Part of the names of the imports that this module creates."""
 
 
-class Before(StrEnum):
+class StateBeforeLockout(StrEnum):
     """The state of a resource in Keystone when the lockout began."""
 
     ENABLED = "enabled"
@@ -49,7 +49,7 @@ class Before(StrEnum):
     GONE = "gone"
 
 
-def decide_disabled(what: str, child: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+def decide_disabled(what: str, child: Child, children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
     """Disables the child's resource. The result is done once K-ORC has read it from Keystone as disabled.
 
     what  names the resource in the lockout's report, such as `user nova`
@@ -61,7 +61,7 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
         return pending(what, f"K-ORC has not found the resource in Keystone yet ({korc.quoted(child)}).", retry)
 
     before = recorded(child)
-    if before is Before.GONE:
+    if before is StateBeforeLockout.GONE:
         return done(what, "The resource no longer exists in Keystone.")
     request = lockout.requested.isoformat()
     is_disabled = adoption.declares_disabled(child)
@@ -69,7 +69,7 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
     was_read = before is not None and child.metadata.annotations.get(_READ_FOR) == request
     if is_disabled and was_read:
         return _wait_for_report(what, child, children, seen, enabled=False)
-    if not is_disabled and before is Before.ENABLED and not korc.up_to_date(child):
+    if not is_disabled and before is StateBeforeLockout.ENABLED and not korc.up_to_date(child):
         # An undo was interrupted. An import could still show the resource as the lockout has left it.
         return pending(
             what, "The resource is being disabled again.", [_disable(child, before, request, children, None)]
@@ -77,10 +77,10 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
     return _read_and_disable(what, child, request, children, seen)
 
 
-def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
+def decide_enabled(what: str, child: Child, children: Manifests, seen: Observed) -> LockoutProgress:
     """Enables the resource if the lockout has disabled it, and then removes the lockout's annotations."""
     before = recorded(child)
-    if before is Before.GONE:
+    if before is StateBeforeLockout.GONE:
         return impossible(what, "The resource no longer exists in Keystone.")
     if korc.vanished(child):
         return _after_404(what, child, children, seen)
@@ -89,7 +89,7 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
     if before is not None:
         forget = (patch(reference_to(child), {"metadata": {"annotations": {BEFORE: None, _READ_FOR: None}}}),)
     # The undo enables only what the lockout found enabled, so that it never overrides an administrator.
-    if before is not Before.ENABLED:
+    if before is not StateBeforeLockout.ENABLED:
         if adoption.declares_disabled(child):
             return impossible(
                 what,
@@ -104,17 +104,17 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
     if progress.linger:
         return progress
     # The record is removed last, because an interrupted undo needs it to continue.
-    return Progress(progress.accesses, forget)
+    return LockoutProgress(progress.accesses, forget)
 
 
-def recorded(child: Child) -> Before | None:
+def recorded(child: Child) -> StateBeforeLockout | None:
     """Returns the state that a lockout has recorded on the child, or None if there is no valid record."""
     value, _, missing_id = child.metadata.annotations.get(BEFORE, "").partition(" ")
-    if value not in tuple(Before):
+    if value not in tuple(StateBeforeLockout):
         return None
     if missing_id and missing_id != child.status.id:
         return None  # `gone <id>` is about a previous resource, and K-ORC has got another since
-    return Before(value)
+    return StateBeforeLockout(value)
 
 
 def forgetting_read(child: Child) -> dict[str, Any] | None:
@@ -129,23 +129,23 @@ def is_in_doubt(child: Child) -> bool:
 
     A gateway may have sent the 404, so the resource may still exist.
     """
-    return korc.vanished(child) and recorded(child) is not Before.GONE
+    return korc.vanished(child) and recorded(child) is not StateBeforeLockout.GONE
 
 
-def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Progress:
+def without_helpers(progress: LockoutProgress, children: Manifests, seen: Observed) -> LockoutProgress:
     """Adds writes to `progress` that delete this module's probes. It adds none while the lockout waits for K-ORC."""
     if progress.linger:
         return progress
     suffixes = (_HELPER + lookup.PROBE, _HELPER + lookup.PROOF_AFTER)
     deletions = [
-        write(Act.DELETE, reference_to(live))
+        write(WriteOperation.DELETE, reference_to(live))
         for live in seen.children.values()
         if live.metadata.name.endswith(suffixes) and children.marks.own(live.metadata) and not live.deleting
     ]
-    return Progress(progress.accesses, (*progress.writes, *deletions))
+    return LockoutProgress(progress.accesses, (*progress.writes, *deletions))
 
 
-def _retry_creation(child: Child, children: Manifests, lockout: Lockout, seen: Seen) -> tuple[Write, ...]:
+def _retry_creation(child: Child, children: Manifests, lockout: Lockout, seen: Observed) -> tuple[Write, ...]:
     """Makes K-ORC finish a creation on which an outage has stopped it, because the frozen order cannot.
 
     Only the response may have been lost, so the lockout must not assume that the resource is missing.
@@ -156,35 +156,39 @@ def _retry_creation(child: Child, children: Manifests, lockout: Lockout, seen: S
         return ()  # K-ORC could adopt a foreign user or project of the name
     if child.kind == KORC_ENDPOINT and not adoption.declares_disabled(child):
         # The new spec wakes K-ORC, and keeps the endpoint out of the catalog from the start.
-        return (_disable(child, Before.ENABLED, lockout.requested.isoformat(), children, None),)
+        return (_disable(child, StateBeforeLockout.ENABLED, lockout.requested.isoformat(), children, None),)
     return retry_latched(child, seen).writes
 
 
-def _read_and_disable(what: str, child: Child, request: str, children: Manifests, seen: Seen) -> Progress:
+def _read_and_disable(what: str, child: Child, request: str, children: Manifests, seen: Observed) -> LockoutProgress:
     """Imports the resource to record whether it was enabled, and then disables it."""
     if not lookup.is_importable(child.status.id):  # fall back to the child's own status
         disable = _disable(child, _state_to_record(child, reported=child), request, children, None)
         return pending(what, "The resource is about to be disabled.", [disable])
 
     probe = _read(what, child, children, seen)
-    if isinstance(probe, Progress):
+    if isinstance(probe, LockoutProgress):
         return probe
-    if _state_in(probe) is _state_in(child) is Before.DISABLED and _is_latched_as_disabled(child):
+    if _state_in(probe) is _state_in(child) is StateBeforeLockout.DISABLED and _is_latched_as_disabled(child):
         # This happens after a restore. Writing the spec would wake K-ORC, which would undo an administrator's rename.
         was_read = annotate(reference_to(child), _READ_FOR, request)
-        return pending(what, "The resource is still disabled.", [was_read, write(Act.DELETE, reference_to(probe))])
-    is_enabled_by_hand = _state_in(probe) is not Before.DISABLED and adoption.declares_disabled(child)
+        return pending(
+            what, "The resource is still disabled.", [was_read, write(WriteOperation.DELETE, reference_to(probe))]
+        )
+    is_enabled_by_hand = _state_in(probe) is not StateBeforeLockout.DISABLED and adoption.declares_disabled(child)
     if is_enabled_by_hand and not adoption.changed_by_hand(child, probe):
         return _wake_to_disable(what, child, probe, children, seen)
     disable = _disable(child, _state_to_record(child, reported=probe), request, children, probe)
-    return pending(what, "The resource is about to be disabled.", [disable, write(Act.DELETE, reference_to(probe))])
+    return pending(
+        what, "The resource is about to be disabled.", [disable, write(WriteOperation.DELETE, reference_to(probe))]
+    )
 
 
 def _is_latched_as_disabled(child: Child) -> bool:
     return korc.transport_latched(child) and adoption.declares_disabled(child) and recorded(child) is not None
 
 
-def _enable(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
+def _enable(what: str, child: Child, children: Manifests, seen: Observed) -> LockoutProgress:
     def enable(probe: Child | None) -> Write:
         return _write(child, children, probe, enabled=True)
 
@@ -192,8 +196,8 @@ def _enable(what: str, child: Child, children: Manifests, seen: Seen) -> Progres
 
 
 def read_and_write(
-    what: str, message: str, child: Child, change: Callable[[Child | None], Write], children: Manifests, seen: Seen
-) -> Progress:
+    what: str, message: str, child: Child, change: Callable[[Child | None], Write], children: Manifests, seen: Observed
+) -> LockoutProgress:
     """Changes the child's spec once an import has found its resource. Records that the resource is gone otherwise.
 
     If it was deleted during the lockout, the write would make K-ORC 3 adopt and change another resource of its name.
@@ -203,12 +207,12 @@ def read_and_write(
     if not lookup.is_importable(child.status.id):
         return pending(what, message, [change(None)])
     probe = _read(what, child, children, seen)
-    if isinstance(probe, Progress):
+    if isinstance(probe, LockoutProgress):
         return probe
-    return pending(what, message, [change(probe), write(Act.DELETE, reference_to(probe))])
+    return pending(what, message, [change(probe), write(WriteOperation.DELETE, reference_to(probe))])
 
 
-def wait_for_korc(what: str, message: str, child: Child, children: Manifests, seen: Seen) -> Progress:
+def wait_for_korc(what: str, message: str, child: Child, children: Manifests, seen: Observed) -> LockoutProgress:
     """Reports that K-ORC has work left on the child, and removes what would keep K-ORC from finishing it.
 
     For example, the Secret with the ControlPlane's credential may have been renamed. The order is locked out, so it
@@ -220,57 +224,57 @@ def wait_for_korc(what: str, message: str, child: Child, children: Manifests, se
     return pending(what, f"{message} ({korc.quoted(child)}).", writes)
 
 
-def _read(what: str, child: Child, children: Manifests, seen: Seen) -> Child | Progress:
+def _read(what: str, child: Child, children: Manifests, seen: Observed) -> Child | LockoutProgress:
     """Imports the child's resource. Returns the import once it has found the resource, and the progress until then."""
     wanted = _lookup_of(child, children, seen)
     match look_up(wanted, seen):
-        case Asking(message, writes):
+        case LookupPending(message, writes):
             return pending(what, message, writes)
-        case Gone(proof):
+        case ResourceGone(proof):
             return _record_gone(what, child, wanted, proof)
-        case Found(probe):
+        case ResourceFound(probe):
             pass
     if not korc.up_to_date(probe) and korc.age(probe, seen.now) < korc.RESPONSE_TIME:
         return pending(what, "K-ORC is reading the resource from Keystone.")  # it reports the id first
-    if child.kind == KORC_PROJECT and _state_in(probe) is Before.UNKNOWN:
+    if child.kind == KORC_PROJECT and _state_in(probe) is StateBeforeLockout.UNKNOWN:
         return pending(
             what, f"K-ORC has not reported the project's tags, which an update would erase ({korc.quoted(probe)})."
         )
     return probe
 
 
-def _state_to_record(child: Child, reported: Child) -> Before:
+def _state_to_record(child: Child, reported: Child) -> StateBeforeLockout:
     first_record = recorded(child)
     if first_record is not None and adoption.declares_disabled(child):
         return first_record  # a repeated command would otherwise record what the lockout itself has done
     return _state_in(reported)
 
 
-def _record_gone(what: str, child: Child, wanted: Lookup, proof: Child) -> Progress:
+def _record_gone(what: str, child: Child, wanted: Lookup, proof: Child) -> LockoutProgress:
     """Records on the child that its resource is gone, once a probe between two proofs has shown that.
 
     The child's spec is not written, because K-ORC could then adopt another resource.
     """
     if MISSED not in child.metadata.annotations:
         # No proof has preceded the first probe, because that nearly always finds the resource. So it is repeated.
-        again = [write(Act.DELETE, body) for body in (*wanted.probes, reference_to(proof))]
+        again = [write(WriteOperation.DELETE, body) for body in (*wanted.probes, reference_to(proof))]
         return pending(what, wanted.message, [*again, annotate(reference_to(child), MISSED, "true")])
-    record = annotate(reference_to(child), BEFORE, f"{Before.GONE} {child.status.id}")
+    record = annotate(reference_to(child), BEFORE, f"{StateBeforeLockout.GONE} {child.status.id}")
     return pending(what, "The resource no longer exists in Keystone.", [record])
 
 
-def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests, seen: Seen) -> Progress:
+def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests, seen: Observed) -> LockoutProgress:
     """Makes K-ORC disable the resource again: the child's spec has `enabled: false`, but Keystone does not.
 
     A write of the same spec would not wake K-ORC, so the child is unlatched instead.
     """
     if not korc.idle(child):
         return wait_for_korc(what, "Waiting for K-ORC to disable the resource", child, children, seen)
-    writes = [unlatch(child, seen.now), write(Act.DELETE, reference_to(probe))]
+    writes = [unlatch(child, seen.now), write(WriteOperation.DELETE, reference_to(probe))]
     return pending(what, "K-ORC is about to disable the resource.", writes)
 
 
-def _wait_for_report(what: str, child: Child, children: Manifests, seen: Seen, *, enabled: bool) -> Progress:
+def _wait_for_report(what: str, child: Child, children: Manifests, seen: Observed, *, enabled: bool) -> LockoutProgress:
     """Returns done once the child's status has this value of `enabled`, and pending until then.
 
     The result is impossible if Keystone has permanently rejected the change.
@@ -287,30 +291,32 @@ def _wait_for_report(what: str, child: Child, children: Manifests, seen: Seen, *
     return wait_for_korc(what, f"Waiting for K-ORC to {verb} the resource", child, children, seen)
 
 
-def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
+def _after_404(what: str, child: Child, children: Manifests, seen: Observed) -> LockoutProgress:
     """Finds out whether the resource is really gone after K-ORC has stopped on a 404, which a gateway may have sent.
 
     If an import finds the resource, K-ORC is made to try again. Otherwise `_read` records that it is gone.
     """
     probe = _read(what, child, children, seen)
-    if isinstance(probe, Progress):
+    if isinstance(probe, LockoutProgress):
         return probe
     wake_up = unlatch(child, seen.now)
     if change := adoption.changed_by_hand(child, probe):
         wake_up = patch(reference_to(child), {"spec": {"resource": change}})
     return pending(
-        what, "K-ORC is reading the resource from Keystone again.", [wake_up, write(Act.DELETE, reference_to(probe))]
+        what,
+        "K-ORC is reading the resource from Keystone again.",
+        [wake_up, write(WriteOperation.DELETE, reference_to(probe))],
     )
 
 
-def _state_in(reported: Child) -> Before:
+def _state_in(reported: Child) -> StateBeforeLockout:
     """Returns ENABLED, DISABLED or UNKNOWN, from the status of an import or of a managed child."""
     if "enabled" not in reported.status.resource:
-        return Before.UNKNOWN  # K-ORC cannot report a resource with a long description
-    return Before.ENABLED if reported.status.resource["enabled"] else Before.DISABLED
+        return StateBeforeLockout.UNKNOWN  # K-ORC cannot report a resource with a long description
+    return StateBeforeLockout.ENABLED if reported.status.resource["enabled"] else StateBeforeLockout.DISABLED
 
 
-def _disable(child: Child, before: Before, request: str, children: Manifests, probe: Child | None) -> Write:
+def _disable(child: Child, before: StateBeforeLockout, request: str, children: Manifests, probe: Child | None) -> Write:
     return _write(child, children, probe, enabled=False, annotations={BEFORE: before.value, _READ_FOR: request})
 
 
@@ -330,7 +336,7 @@ def _write(
     return patch(reference_to(child), change, log=log)
 
 
-def _lookup_of(child: Child, children: Manifests, seen: Seen) -> Lookup:
+def _lookup_of(child: Child, children: Manifests, seen: Observed) -> Lookup:
     plane = children.plane
     stem = child.metadata.name + _HELPER
     probe = lookup.helper(child.kind, stem + lookup.PROBE, child.metadata.namespace, children.marks)

@@ -6,14 +6,14 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
-from workflows.children.progress import Progress, together
+from workflows.children.progress import LockoutProgress, together
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
 from workflows.lockout import disabling
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 
 
-def decide_endpoints(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+def decide_endpoints(children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
     """Disables each of the order's endpoints, or enables it again for an undo."""
     parts = []
     for endpoint in sorted(seen.of_kind(KORC_ENDPOINT), key=lambda child: child.metadata.name):

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
 from workflows.children.manifests import Manifests, revoking_all
-from workflows.children.progress import Progress, done, nothing_to_do, of_removal, pending
-from workflows.children.removal import Removing, decide_removal
+from workflows.children.progress import LockoutProgress, done, nothing_to_do, of_removal, pending
+from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone import korc
 from workflows.keystone.declared import ASSIGNMENTS, PROOFS, SECRETS
@@ -17,7 +17,7 @@ from workflows.keystone.provision import adoption
 from workflows.keystone.teardown import revocation, users_login
 from workflows.lockout import disabling
 from workflows.logins.credentials import decide_revocations
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 
 _ASSIGNMENT = "assign"
 """What follows the order's prefix in the names of a RoleAssignment and of its probes."""
@@ -31,7 +31,7 @@ _RESTRICTED = (
 )
 
 
-def decide_roles(children: Manifests, seen: Seen, first: Removing | None = None) -> Progress:
+def decide_roles(children: Manifests, seen: Observed, first: RemovalDecision | None = None) -> LockoutProgress:
     """Deletes the order's role assignments on projects. `first` is a stage that has to be complete before."""
     if first is not None and first.left:
         return of_removal(_roles(seen), first)
@@ -49,11 +49,11 @@ def decide_roles(children: Manifests, seen: Seen, first: Removing | None = None)
 
     removing = decide_removal((ASSIGNMENTS, *PROOFS), children.marks, children.plane, seen, keeps)
     if not _role_names(seen) and not removing.left:
-        return Progress(writes=removing.writes)  # the order has no roles, so there is nothing to report
+        return LockoutProgress(writes=removing.writes)  # the order has no roles, so there is nothing to report
     return of_removal(_roles(seen), removing)
 
 
-def _user_is_in_doubt(seen: Seen) -> bool:
+def _user_is_in_doubt(seen: Observed) -> bool:
     """True if K-ORC reports the order's user as gone, and that is not proved yet.
 
     The report may be a gateway's 404 to the write that disables the user. Role assignments and credentials are not
@@ -63,29 +63,31 @@ def _user_is_in_doubt(seen: Seen) -> bool:
     return any(map(disabling.is_in_doubt, users))
 
 
-def _roles(seen: Seen) -> str:
+def _roles(seen: Observed) -> str:
     names = _role_names(seen)
     if len(names) == 1:
         return f"role {names[0]}"
     return f"roles {', '.join(names)}".strip()
 
 
-def _role_names(seen: Seen) -> list[str]:
+def _role_names(seen: Observed) -> list[str]:
     """Returns the names of the order's Keystone roles, from their imports, which stay during a lockout."""
     filters = map(korc.import_filter, seen.of_kind(KORC_ROLE))
     return sorted(filter_["name"] for filter_ in filters if "name" in filter_)  # a probe imports by id
 
 
-def decide_request(children: Manifests, seen: Seen) -> Progress:
+def decide_request(children: Manifests, seen: Observed) -> LockoutProgress:
     """Marks all existing application credentials as revoked, on K-ORC's Secret, and requests the next generation.
 
     The lockout does this before it deletes them, so that the order does not report them as lost.
     """
     login = children.own(SECRET, users_login.LOGIN, seen)
-    return Progress(writes=revoking_all(login, children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)))
+    return LockoutProgress(
+        writes=revoking_all(login, children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen))
+    )
 
 
-def decide_credentials(children: Manifests, seen: Seen) -> Progress:
+def decide_credentials(children: Manifests, seen: Observed) -> LockoutProgress:
     """Deletes the order's application credentials. Reports nothing for an order that has never had one."""
     login = children.own(SECRET, users_login.LOGIN, seen)
     credentials = children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)
@@ -100,7 +102,7 @@ def decide_credentials(children: Manifests, seen: Seen) -> Progress:
     return of_removal(_CREDENTIALS, removing)
 
 
-def decide_secrets(children: Manifests, seen: Seen) -> Removing:
+def decide_secrets(children: Manifests, seen: Observed) -> RemovalDecision:
     """Deletes the Secrets of the application credentials. Call it once the credentials are gone.
 
     If they stayed, an order that has lost its status would create generation 1 again with the revoked value.

@@ -12,25 +12,25 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
-from workflows.children.progress import Progress, impossible, nothing_to_do
+from workflows.children.progress import LockoutProgress, impossible, nothing_to_do
 from workflows.keystone import korc
 from workflows.keystone.child import has_no_login
 from workflows.keystone.provision import adoption
 from workflows.lockout import disabling
-from workflows.lockout.disabling import Before
+from workflows.lockout.disabling import StateBeforeLockout
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 
 SUFFIX = "project"
 """The end of the child's name, in both kinds of orders that have a project."""
 
 
-def decide_project(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+def decide_project(children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
     """Disables the project that the order has created, or enables it again for an undo."""
     return disabling.without_helpers(_decide(children, lockout, seen), children, seen)
 
 
-def _decide(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+def _decide(children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
     project = children.own(KORC_PROJECT, SUFFIX, seen)
     if project is None or not is_made(project):
         return nothing_to_do()
@@ -48,7 +48,7 @@ def _decide(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
             what, "This is the ControlPlane's admin project, so disabling it would lock out the ControlPlane."
         )
     progress = disabling.decide_disabled(what, project, children, lockout, seen)
-    return _with_id(progress, project) if disabling.recorded(project) is Before.ENABLED else progress
+    return _with_id(progress, project) if disabling.recorded(project) is StateBeforeLockout.ENABLED else progress
 
 
 def is_made(project: Child) -> bool:
@@ -65,6 +65,6 @@ def title(name: str) -> str:
     return f"project {name}"
 
 
-def _with_id(progress: Progress, project: Child) -> Progress:
+def _with_id(progress: LockoutProgress, project: Child) -> LockoutProgress:
     accesses = tuple(access.model_copy(update={"project_id": project.status.id}) for access in progress.accesses)
     return replace(progress, accesses=accesses)

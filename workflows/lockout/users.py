@@ -11,21 +11,21 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_USER, SECRET
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
-from workflows.children.progress import Progress, impossible, nothing_to_do, pending
+from workflows.children.progress import LockoutProgress, impossible, nothing_to_do, pending
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
 from workflows.lockout import disabling
-from workflows.lockout.disabling import Before
+from workflows.lockout.disabling import StateBeforeLockout
 from workflows.logins import passwords
-from workflows.reconcile.decision import Act, patch, write
+from workflows.reconcile.decision import WriteOperation, patch, write
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.observed import Seen, reference_to
+from workflows.reconcile.observed import Observed, reference_to
 
 _MADE_BY = "c5c3.io/made-by-undo"
 """Annotation of a password's Secret: the time of the undo that has created it."""
 
 
-def decide_user(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+def decide_user(children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
     """Disables the order's user. For an undo, gives it a new password and enables it again."""
     user = children.own(KORC_USER, "user", seen)
     if user is None or not _gives_access(user, seen):
@@ -37,7 +37,7 @@ def decide_user(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
     return disabling.without_helpers(progress, children, seen)
 
 
-def _lock_out(user: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+def _lock_out(user: Child, children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
     what = f"user {adoption.name_of(user)}"
     if _is_admin(user, children, seen):
         return impossible(
@@ -46,17 +46,17 @@ def _lock_out(user: Child, children: Manifests, lockout: Lockout, seen: Seen) ->
     return disabling.decide_disabled(what, user, children, lockout, seen)
 
 
-def _undo(user: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+def _undo(user: Child, children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
     if user.deleting:
         return nothing_to_do()
     what = f"user {adoption.name_of(user)}"
     # Only a user that the lockout has disabled, and that still exists, needs a new password.
-    was_locked_out = disabling.recorded(user) not in (None, Before.GONE) and not korc.vanished(user)
+    was_locked_out = disabling.recorded(user) not in (None, StateBeforeLockout.GONE) and not korc.vanished(user)
     replacing = _replace_password(what, user, children, lockout, seen) if was_locked_out else None
     return replacing or disabling.decide_enabled(what, user, children, seen)
 
 
-def _gives_access(user: Child, seen: Seen) -> bool:
+def _gives_access(user: Child, seen: Observed) -> bool:
     """True if the tenant may be able to log in as this user, so that a lockout has to disable it.
 
     That excludes a foreign or detached user, one that still has its interim name, and one that K-ORC cannot create.
@@ -68,7 +68,7 @@ def _gives_access(user: Child, seen: Seen) -> bool:
     return bool(user.status.id) or korc.may_recover(user)  # without an id, K-ORC may still create it
 
 
-def _is_admin(user: Child, children: Manifests, seen: Seen) -> bool:
+def _is_admin(user: Child, children: Manifests, seen: Observed) -> bool:
     """True if the order's user is the ControlPlane's admin, as after an edit of the ControlPlane to use that user."""
     plane = children.plane
     if keystone_name_key(adoption.name_of(user)) != keystone_name_key(plane.admin_user):
@@ -79,7 +79,9 @@ def _is_admin(user: Child, children: Manifests, seen: Seen) -> bool:
     return keystone_name_key(domain.spec["import"]["filter"]["name"]) == keystone_name_key(plane.admin_domain)
 
 
-def _replace_password(what: str, user: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress | None:
+def _replace_password(
+    what: str, user: Child, children: Manifests, lockout: Lockout, seen: Observed
+) -> LockoutProgress | None:
     """Takes the next step to give the user a password that was never delivered. Returns None once Keystone has it."""
     secrets = children.generations(SECRET, passwords.STEM, seen)
     current = passwords.generation_of(user)
@@ -93,7 +95,7 @@ def _replace_password(what: str, user: Child, children: Manifests, lockout: Lock
         # The number is above that of every existing Secret, because the tenant may know any of their passwords.
         number = max(current, *secrets, 0) + 1
         secret = children.child(SECRET, f"{passwords.STEM}{number}", {_MADE_BY: request})
-        return pending(what, message, [write(Act.CREATE, secret)])
+        return pending(what, message, [write(WriteOperation.CREATE, secret)])
 
     number = max(made_by_undo)
     if not passwords.applied_password(user):  # K-ORC would only record the new password

@@ -13,7 +13,7 @@ from temporalio import workflow
 
 with workflow.unsafe.imports_passed_through():
     from workflows.lockout import contract
-    from workflows.lockout.contract import LeaseRef, Next
+    from workflows.lockout.contract import LeaseRef, NextPass
     from workflows.reconcile.payloads import RETRY
 
 _PASSES = 40
@@ -39,10 +39,10 @@ class LockoutRun:
     async def run(self, lease: LeaseRef) -> None:
         for _ in range(_PASSES):
             self._changed = False
-            next_pass: Next = await workflow.execute_activity(
+            next_pass: NextPass = await workflow.execute_activity(
                 contract.ACTIVITY,
                 lease,
-                result_type=Next,
+                result_type=NextPass,
                 start_to_close_timeout=contract.LONGEST_RUN,
                 heartbeat_timeout=_HEARTBEAT_TIMEOUT,
                 retry_policy=RETRY,

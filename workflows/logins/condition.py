@@ -11,26 +11,26 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc
 from workflows.keystone.teardown.revocation import recorded_start, revocations
 from workflows.logins.generations import Generations
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 from workflows.reconcile.times import nearest, rfc3339
 from workflows.reconcile.verdict import WAIT_SECONDS, Verdict
 
 
 @dataclass(frozen=True)
-class Reporting:
+class ConditionReasons:
     """The condition on which a kind reports its credentials, and its reason for each phase."""
 
     type: str
     reasons: Mapping[Phase, str]
 
 
-def blocker(generations: Generations, state: ChildState, removing: Removing) -> ChildState | None:
+def blocker(generations: Generations, state: ChildState, removing: RemovalDecision) -> ChildState | None:
     """Returns the state to report if the credentials' condition is False, or None if it is True.
 
     `state` is that of the wanted generation. While the live generation works, a successor that is merely waiting leaves
@@ -62,7 +62,7 @@ def blocker(generations: Generations, state: ChildState, removing: Removing) -> 
     return ChildState(phase=Phase.FAILED, message=message.strip())
 
 
-def working(generations: Generations, reporting: Reporting, message: str, waits_for: str) -> Decision:
+def working(generations: Generations, reporting: ConditionReasons, message: str, waits_for: str) -> Decision:
     """Returns the True condition. If `waits_for` describes unfinished work, the order is checked again soon."""
     delete_at = generations.status.previous_delete_at
     if generations.in_grace and delete_at:
@@ -117,7 +117,7 @@ def leftovers_remark(generations: Generations, leftovers: str | None) -> str:
     )
 
 
-def pending(generations: Generations, removing: Removing) -> str:
+def pending(generations: Generations, removing: RemovalDecision) -> str:
     """Describes an unfinished removal, delivery or rotation. Empty if there is none."""
     if removing.left:
         return f"The order is waiting for {removing.left[0].removesuffix('.')}."
@@ -131,7 +131,7 @@ def pending(generations: Generations, removing: Removing) -> str:
     return ""
 
 
-def korc_is_busy(seen: Seen) -> bool:
+def korc_is_busy(seen: Observed) -> bool:
     """True if K-ORC is at work on any child."""
     korc_children = (child for child in seen.children.values() if child.spec)  # Secrets have no spec
     return any(not korc.idle(child) for child in korc_children)

@@ -1,8 +1,9 @@
 """Decides on the writes for an order's application credentials. `generations` has the rules.
 
-While `Series.creation_blocker` is set, no new credential may be made, and a live one keeps working. That takes three
-measures: `_decide_successor` creates no child, the user's login is withdrawn so that K-ORC cannot finish a child that
-exists, and `_condition` reports the blocker. `decide_credentials` does all three for an order without a credential.
+While `CredentialTerms.creation_blocker` is set, no new credential may be made, and a live one keeps working. That takes
+three measures: `_decide_successor` creates no child, the user's login is withdrawn so that K-ORC cannot finish a child
+that exists, and `_condition` reports the blocker. `decide_credentials` does all three for an order without a
+credential.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from datetime import datetime
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
 from workflows.api.rotation import CredentialStatus
 from workflows.children.manifests import Manifests
-from workflows.children.removal import Removing, decide_removal
+from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.children.state import ChildState, Phase
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone import korc
@@ -22,13 +23,13 @@ from workflows.keystone.child import blocked, decide_child, switch_login
 from workflows.keystone.declared import CREDENTIALS, PROJECTS, SECRETS, USERS
 from workflows.keystone.teardown.revocation import revocations
 from workflows.keystone.teardown.users_login import LOGIN
-from workflows.logins import condition, legacy, restricting
-from workflows.logins.condition import Reporting
-from workflows.logins.generations import Generations, Origin, Series, failed
+from workflows.logins import condition, legacy, restriction_imports
+from workflows.logins.condition import ConditionReasons
+from workflows.logins.generations import CredentialTerms, GenerationOrigin, Generations, failed
 from workflows.logins.login import Login, decide_login, is_probed, withdraw
-from workflows.logins.refusal import forget_retries
-from workflows.reconcile.decision import Act, Decision, Write, write
-from workflows.reconcile.observed import Seen, reference_to
+from workflows.logins.rejected_password import forget_retries
+from workflows.reconcile.decision import Decision, Write, WriteOperation, write
+from workflows.reconcile.observed import Observed, reference_to
 from workflows.reconcile.ownership import describe_foreign_child
 from workflows.reconcile.times import nearest
 from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
@@ -46,7 +47,7 @@ def generation_in(suffix: str) -> int:
 
 
 def decide_credentials(
-    series: Series, status: CredentialStatus, login: Login, reporting: Reporting, seen: Seen
+    series: CredentialTerms, status: CredentialStatus, login: Login, reporting: ConditionReasons, seen: Observed
 ) -> Decision:
     """Makes, switches and removes an order's application credentials, one step at a time.
 
@@ -56,8 +57,10 @@ def decide_credentials(
     reporting  the type and the reasons of the condition
     """
     generations = Generations(series, status, seen).recovered()
-    if restricting.was_dropped(generations):
-        verdict = not_ready(reporting.type, reporting.reasons[Phase.FAILED], restricting.DROPPED, REFRESH_SECONDS)
+    if restriction_imports.was_dropped(generations):
+        verdict = not_ready(
+            reporting.type, reporting.reasons[Phase.FAILED], restriction_imports.DROPPED, REFRESH_SECONDS
+        )
         series = replace(series, creation_blocker=verdict)
         generations = replace(generations, terms=series)
     if series.creation_blocker and not generations.live:
@@ -76,7 +79,7 @@ def decide_credentials(
     else:
         state = _decide_successor(generations, wanted, login_state)
         if state.ready and generations.successor_is_trial:
-            state = restricting.pass_trial(generations)
+            state = restriction_imports.pass_trial(generations)
         elif state.ready:  # the successor works, so it becomes live, and the old one's grace period begins
             generations = generations.switched(wanted, seen.now)
             state = replace(state, writes=(*state.writes, *forget_retries(seen.of(login.secret))))
@@ -92,8 +95,8 @@ def decide_credentials(
     # After Keystone has refused the login, K-ORC looks up whether user or project is disabled. That takes seconds, so
     # the step waits for the answer (`linger`) and can report the cause at once.
     awaits_cause = login_state.phase is Phase.FAILED and condition.korc_is_busy(seen)
-    unused = restricting.decide_unused(generations, wanted)
-    records = (*legacy.record_roles(generations), *restricting.record(generations))
+    unused = restriction_imports.decide_unused(generations, wanted)
+    records = (*legacy.record_roles(generations), *restriction_imports.record(generations))
     writes = (*login_state.writes, *state.writes, *removing.writes, *unused.writes, *records)
     return replace(decision, writes=writes, fields=_fields(generations), linger=decision.linger or awaits_cause)
 
@@ -103,8 +106,8 @@ def _condition(
     wanted: int,
     state: ChildState,
     login_state: ChildState,
-    removing: Removing,
-    reporting: Reporting,
+    removing: RemovalDecision,
+    reporting: ConditionReasons,
 ) -> Decision:
     """Returns the order's condition, without writes. `state` is that of generation `wanted`."""
     series = generations.terms
@@ -112,13 +115,15 @@ def _condition(
         # The blocker makes the condition False only now that it prevents a rotation. Before that, the live credential
         # is all that the order needs, and the blocker is a remark in the True condition.
         return Decision(verdict=series.creation_blocker)
-    if blocker := condition.blocker(generations, state, removing) or restricting.check_paths(generations):
+    if blocker := condition.blocker(generations, state, removing) or restriction_imports.check_paths(generations):
         return blocked(reporting.type, series.children.plane, blocker, reporting.reasons)
     unfinished = state.message or condition.pending(generations, removing)
     return condition.working(generations, reporting, condition.summary(generations, login_state), unfinished)
 
 
-def decide_retirement(series: Series, status: CredentialStatus, reporting: Reporting, seen: Seen) -> Decision:
+def decide_retirement(
+    series: CredentialTerms, status: CredentialStatus, reporting: ConditionReasons, seen: Observed
+) -> Decision:
     """Removes the credentials of an order that no longer declares any. The delivered one gets its grace period."""
     generations = Generations(series, status, seen).recovered()
     if generations.live:  # it becomes the previous generation, without a successor
@@ -143,7 +148,9 @@ def decide_retirement(series: Series, status: CredentialStatus, reporting: Repor
     return replace(decision, writes=removing.writes, fields=_fields(generations) if has_credentials else {})
 
 
-def decide_revocations(children: Manifests, login: Login | None, deleted: datetime | None, seen: Seen) -> Removing:
+def decide_revocations(
+    children: Manifests, login: Login | None, deleted: datetime | None, seen: Observed
+) -> RemovalDecision:
     """Revokes all credentials of an order that is deleted or locked out.
 
     login    the user's password login, with which K-ORC revokes them. With None, the plane's admin revokes them
@@ -224,17 +231,17 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
         if seen.of(secret):
             # The Secret exists but is empty. It is replaced and not refilled, because the credential's description in
             # Keystone has the Secret's uid, and so tells which value belongs to it.
-            return _about_to_be_made(number, write(Act.DELETE, secret))
+            return _about_to_be_made(number, write(WriteOperation.DELETE, secret))
         warning = condition.leftovers_remark(generations, generations.leftovers)
-        return _about_to_be_made(number, write(Act.CREATE, secret, log=warning))
-    if importing := restricting.await_imports(generations, number):
+        return _about_to_be_made(number, write(WriteOperation.CREATE, secret, log=warning))
+    if importing := restriction_imports.await_imports(generations, number):
         return importing
     if not login_state.ready:
         return _without_login(number, login_state)
     log = ""
     if generations.live and not generations.has_secret(generations.live):
         log = f"the secret of credential generation {generations.live} is lost; rotating"
-    return _about_to_be_made(number, write(Act.CREATE, credential, log=log))
+    return _about_to_be_made(number, write(WriteOperation.CREATE, credential, log=log))
 
 
 def _about_to_be_made(number: int, next_write: Write) -> ChildState:
@@ -251,10 +258,10 @@ def _existing_successor(generations: Generations, number: int, login_state: Chil
         return ChildState(
             phase=Phase.WAITING, message=f"The new credential (generation {number}) is unusable and will be recreated."
         )
-    if refused := restricting.refusal(generations, number):
+    if refused := restriction_imports.refusal(generations, number):
         return refused
     state = _reported_state(generations, number, login_state)
-    unchecked = generations.with_origin(Origin.UNCHECKED)
+    unchecked = generations.with_origin(GenerationOrigin.UNCHECKED)
     if state.ready and unchecked:
         # Clients may be using a restored credential. It can get its grace period only once K-ORC has found it.
         child = generations.credentials[unchecked[0]]
@@ -295,7 +302,7 @@ def _without_login(number: int, login_state: ChildState) -> ChildState:
     )
 
 
-def _decide_removal(generations: Generations, wanted: int) -> Removing:
+def _decide_removal(generations: Generations, wanted: int) -> RemovalDecision:
     """Removes the generations that are neither live, wanted, delivered nor in their grace period.
 
     wanted  0 if the order no longer declares application credentials
@@ -324,7 +331,7 @@ def _decide_removal(generations: Generations, wanted: int) -> Removing:
 
 def _with_log(planned: Write, generations: Generations) -> Write:
     """Adds a log line to the deletion of a credential. Other writes stay as they are."""
-    if planned.act is not Act.DELETE or planned.kind != KORC_APPLICATION_CREDENTIAL:
+    if planned.act is not WriteOperation.DELETE or planned.kind != KORC_APPLICATION_CREDENTIAL:
         return planned
     if planned.name == generations.terms.children.name(f"{CREDENTIAL}{generations.previous}"):
         log = f"deleted superseded credential generation {generations.previous} (id {generations.status.previous_id})"

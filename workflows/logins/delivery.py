@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from workflows.api.controlplane import ControlPlane
-from workflows.delivery.backup import DELIVERY_READY, DELIVERY_REFUSED, Layout
+from workflows.delivery.backup import DELIVERY_READY, DELIVERY_REFUSED, SecretLayout
 from workflows.logins.clouds import DOCUMENT
 from workflows.logins.formats import describe_unreadable
 from workflows.reconcile.order import OrderRef
@@ -22,10 +22,10 @@ def not_published(plane_key: str, location: str) -> str:
     )
 
 
-def layout(keys: tuple[str, ...], leaf: str, waiting: str) -> Layout:
+def layout(keys: tuple[str, ...], leaf: str, waiting: str) -> SecretLayout:
     """Describes the delivery of a login with a `clouds.yaml`. `leaf` is the last segment of its path in OpenBao."""
     path = "openstack/keystone/{namespace}/{order}/service-accounts/" + leaf
-    return Layout(keys=keys, digest_key=DOCUMENT, path=path, waiting=waiting)
+    return SecretLayout(keys=keys, digest_key=DOCUMENT, path=path, waiting=waiting)
 
 
 def unpublished(plane: ControlPlane, order: OrderRef) -> Verdict | None:

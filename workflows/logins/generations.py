@@ -21,24 +21,24 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
 from workflows.api.rotation import CredentialStatus, whole_seconds
 from workflows.children.manifests import requested, revoked
-from workflows.delivery.overlap import CREDENTIAL, RESTORED, VALUE, Overlap, Terms
+from workflows.delivery.overlap import CREDENTIAL, RESTORED, VALUE, OverlappingRotation, RotationTerms
 from workflows.keystone import korc
 from workflows.keystone.manifests import managed
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.logins.clouds import CREDENTIAL_ID
-from workflows.logins.restriction import RESTRICTION, Imports, Restriction, references
-from workflows.reconcile.observed import Seen, fingerprint
+from workflows.logins.restriction import RESTRICTION, Restriction, RestrictionImports, references
+from workflows.reconcile.observed import Observed, fingerprint
 from workflows.reconcile.times import rfc3339
 from workflows.reconcile.verdict import Verdict
 
 SCOPE = "c5c3.io/credential-scope"
-"""Annotation of a credential: the digest of `Series.scope` at its creation."""
+"""Annotation of a credential: the digest of `CredentialTerms.scope` at its creation."""
 
 ROLES = "c5c3.io/credential-roles"
-"""Annotation of a credential: `Series.roles` at its creation, or when an upgraded order first saw it."""
+"""Annotation of a credential: `CredentialTerms.roles` at its creation, or when an upgraded order first saw it."""
 
 SUFFICIENT_ROLES = "c5c3.io/sufficient-roles"
-"""Annotation of the live credential: `Series.roles` at the last trial that Keystone has accepted."""
+"""Annotation of the live credential: `CredentialTerms.roles` at the last trial that Keystone has accepted."""
 
 LEFTOVERS = "c5c3.io/leftovers"
 """Annotation of a generation's Secret, which warns that Keystone may have credentials that no child manages.
@@ -49,7 +49,7 @@ Its value lists the names of those that are known, and may be empty.
 _UID = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")
 
 
-class Origin(Enum):
+class GenerationOrigin(Enum):
     """Whether a generation's child has come out of a backup, and what K-ORC has made of it then.
 
     With drift detection, K-ORC also makes a deleted credential again without a restore. That is `RECREATED` too.
@@ -71,7 +71,7 @@ class Origin(Enum):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Series(Terms):
+class CredentialTerms(RotationTerms):
     """Describes the application credentials that an order is to have.
 
     title             names the order in a credential's description in Keystone
@@ -114,7 +114,7 @@ class Series(Terms):
         annotations = None if leftovers is None else {LEFTOVERS: leftovers}
         return self.children.child(SECRET, f"{VALUE}{number}", annotations)
 
-    def credential(self, number: int, imports: Imports, seen: Seen) -> dict[str, Any]:
+    def credential(self, number: int, imports: RestrictionImports, seen: Observed) -> dict[str, Any]:
         """Builds the manifest of a generation's K-ORC ApplicationCredential."""
         secret = seen.of(self.secret(number))
         secret_uid = secret.metadata.uid[-12:] if secret else ""
@@ -140,22 +140,22 @@ class Series(Terms):
 
 
 @dataclass(frozen=True)
-class Generations(Overlap):
-    """Applies the rotation rules of `Overlap` to application credentials, whose state it reads from K-ORC."""
+class Generations(OverlappingRotation):
+    """Applies the rules of `OverlappingRotation` to application credentials, whose state it reads from K-ORC."""
 
     kind = KORC_APPLICATION_CREDENTIAL
     id_key = CREDENTIAL_ID
     value_key = "value"
 
-    terms: Series
+    terms: CredentialTerms
 
     def id_of(self, number: int) -> str:
         return self.credentials[number].status.id
 
-    def imports(self, number: int) -> Imports:
+    def imports(self, number: int) -> RestrictionImports:
         """Builds the imports that the new generation `number` needs for its roles and access rules."""
         if self.terms.restriction is None:
-            return Imports({}, {})
+            return RestrictionImports({}, {})
         return self.terms.restriction.imports(self.terms.children, number, self.credentials.get(self.live), self.seen)
 
     def manifest(self, number: int) -> dict[str, Any]:
@@ -202,7 +202,7 @@ class Generations(Overlap):
     def ended(self, number: int) -> str:
         if self._is_gone(number):
             return "no longer exists in Keystone"
-        if self.origin(number) is Origin.RECREATED:
+        if self.origin(number) is GenerationOrigin.RECREATED:
             return "was deleted from Keystone, and K-ORC has recreated it with its old secret"
         return super().ended(number)
 
@@ -275,7 +275,7 @@ class Generations(Overlap):
 
     @property
     def due(self) -> bool:
-        """True if a rotation is due, by the rules of `Overlap.due` or because the user's roles have changed."""
+        """True if a rotation is due, by the rules of the base class or because the user's roles have changed."""
         has_new_role = not self.terms.names_roles and bool(self.terms.roles - self.live_roles)
         if has_new_role and not self.terms.role_is_pending:
             return True
@@ -302,10 +302,10 @@ class Generations(Overlap):
         return secret.metadata.creation_timestamp if secret else None
 
     def kept(self, wanted: int) -> set[int]:
-        kept = super().kept(wanted) - set(self.with_origin(Origin.RECREATED))
+        kept = super().kept(wanted) - set(self.with_origin(GenerationOrigin.RECREATED))
         if wanted > self.live:
             # Clients may be using a restored credential, so it stays until K-ORC has looked for it in Keystone.
-            kept.update(self.with_origin(Origin.UNCHECKED))
+            kept.update(self.with_origin(GenerationOrigin.UNCHECKED))
             # Without its child, a number whose name is taken would be wanted again before a higher one is live.
             kept.update(number for number in self.credentials if number > self.live and self._is_name_taken(number))
         return kept
@@ -322,7 +322,7 @@ class Generations(Overlap):
         return super().is_unusable(number)
 
     def deserves_grace(self, number: int) -> bool:
-        return super().deserves_grace(number) and self.origin(number) is not Origin.RECREATED
+        return super().deserves_grace(number) and self.origin(number) is not GenerationOrigin.RECREATED
 
     @property
     def leftovers(self) -> str | None:
@@ -343,23 +343,23 @@ class Generations(Overlap):
         secret = self.terms.children.own(SECRET, f"{VALUE}{number}", self.seen)
         return secret.metadata.annotations.get(LEFTOVERS) if secret else None
 
-    def with_origin(self, origin: Origin) -> list[int]:
+    def with_origin(self, origin: GenerationOrigin) -> list[int]:
         return [number for number in self.credentials if self.origin(number) is origin]
 
-    def origin(self, number: int) -> Origin:
+    def origin(self, number: int) -> GenerationOrigin:
         if not self._is_from_backup(number):
-            return Origin.RECREATED if self._has_new_id(number) else Origin.THIS_ORDER
+            return GenerationOrigin.RECREATED if self._has_new_id(number) else GenerationOrigin.THIS_ORDER
         if id_ := self.id_of(number):
             # Clients have the id of a credential that K-ORC has found again. Any other id is that of a new one.
             was_delivered = id_ in (self.status.id, self.status.previous_id) or self.is_delivered(number)
-            return Origin.RESTORED if was_delivered else Origin.RECREATED
+            return GenerationOrigin.RESTORED if was_delivered else GenerationOrigin.RECREATED
 
         child = self.credentials[number]
         korc_has_looked = korc.idle(child) or bool(korc.http_status(korc.latest_message(child)))
         if self._lacks_import(number) and _awaits_only_imports(child):
             korc_has_looked = True
         may_work = self.has_secret(number) and not self._is_gone(number) and not self.expired(number)
-        return Origin.UNCHECKED if may_work and not korc_has_looked else Origin.RESTORED
+        return GenerationOrigin.UNCHECKED if may_work and not korc_has_looked else GenerationOrigin.RESTORED
 
     def _has_new_id(self, number: int) -> bool:
         """True if the live or the previous generation has another id than the one that was delivered."""

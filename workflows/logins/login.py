@@ -24,9 +24,9 @@ from workflows.keystone import korc, lookup
 from workflows.keystone.child import unlatch
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.logins.clouds import CACERT, DOCUMENT
-from workflows.logins.refusal import CAUSE, NO_REFUSAL, REFUSED, REFUSED_AT, Refusal
-from workflows.reconcile.decision import Act, Write, annotate, patch, write
-from workflows.reconcile.observed import Body, Seen, fingerprint, mention
+from workflows.logins.rejected_password import CAUSE, NO_REFUSAL, REFUSED, REFUSED_AT, RejectedPasswordRetries
+from workflows.reconcile.decision import Write, WriteOperation, annotate, patch, write
+from workflows.reconcile.observed import Body, Observed, fingerprint, mention
 from workflows.reconcile.ownership import describe_foreign_child, includes
 from workflows.reconcile.times import rfc3339
 
@@ -77,16 +77,16 @@ class Login:
         """
         return fingerprint(f"{document}/{self.grants}".encode())[:16]
 
-    def refusal(self, seen: Seen) -> Refusal | None:
+    def refusal(self, seen: Observed) -> RejectedPasswordRetries | None:
         """Returns the refusal that the Secret records, unless its cause is a disabled user or project."""
         secret = seen.of(self.secret)
         if secret is None or not password_may_be_wrong(secret):
             return None
-        return Refusal(secret, self.grace_period, seen)
+        return RejectedPasswordRetries(secret, self.grace_period, seen)
 
 
 def decide_login(
-    login: Login, seen: Seen, *, needed_since: datetime | None = None, revoking: bool = False
+    login: Login, seen: Observed, *, needed_since: datetime | None = None, revoking: bool = False
 ) -> ChildState:
     """Puts the user's login into its Secret, or takes it out while it is unsafe. READY means that K-ORC may use it.
 
@@ -121,7 +121,7 @@ def decide_login(
     return _decide_content(login, live)
 
 
-def withdraw(children: Manifests, seen: Seen, *, revoking: bool = False) -> tuple[Write, ...]:
+def withdraw(children: Manifests, seen: Observed, *, revoking: bool = False) -> tuple[Write, ...]:
     """Returns the patch that removes `clouds.yaml` from the login's Secret, so that K-ORC stops logging in as the user.
 
     There is no patch unless K-ORC is using the login, or is about to use it to delete a credential (`revoking`).
@@ -152,7 +152,7 @@ def is_probed(secret: Child | None) -> bool:
     return secret is not None and is_refused(secret) and secret.metadata.annotations.get(CAUSE) != _PASSWORD
 
 
-def _senders(children: Manifests, seen: Seen) -> list[Child]:
+def _senders(children: Manifests, seen: Observed) -> list[Child]:
     """Returns the children that use the user's login, and on which K-ORC is at work or reports that it was refused."""
     secret_name = children.name(LOGIN)
     senders = []
@@ -176,7 +176,7 @@ def _waits_for_password(login: Login, needed_since: datetime | None, now: dateti
     return login.password is PasswordState.CHANGING
 
 
-def _end_former_login(login: Login, senders: Sequence[Child], seen: Seen, *, is_offered: bool) -> ChildState:
+def _end_former_login(login: Login, senders: Sequence[Child], seen: Observed, *, is_offered: bool) -> ChildState:
     """Takes an outdated `clouds.yaml` out of the Secret, and waits until K-ORC reports it missing on each of `senders`.
 
     Only then is the new one written. Otherwise a refusal of the old login could be taken for one of the new login.
@@ -194,7 +194,7 @@ def _end_former_login(login: Login, senders: Sequence[Child], seen: Seen, *, is_
 
 def _decide_content(login: Login, live: Child | None) -> ChildState:
     if live is None or not includes(live.data, login.content):
-        update = write(Act.APPLY, login.secret)
+        update = write(WriteOperation.APPLY, login.secret)
     elif CACERT in live.data and CACERT not in login.content:  # the plane no longer has a CA of its own
         update = patch(login.secret, {"data": {CACERT: None}})
     else:
@@ -211,7 +211,7 @@ def _record_refusal(login: Login, document: str, now: datetime) -> Write:
     return patch(login.secret, change, log="Keystone rejected authentication as the user")
 
 
-def _after_refusal(login: Login, live: Child, seen: Seen) -> ChildState:
+def _after_refusal(login: Login, live: Child, seen: Observed) -> ChildState:
     """Returns the FAILED state of a refused login, with the writes that find and record the cause.
 
     If the cause was a disabled user or project and both are enabled now, the record is removed, and the login is tried
@@ -243,7 +243,7 @@ def _after_refusal(login: Login, live: Child, seen: Seen) -> ChildState:
     return _refused(login, cause, seen, annotate(login.secret, CAUSE, cause))
 
 
-def _imported(login: Login, kind: Kind, id_: str, seen: Seen) -> ChildState:
+def _imported(login: Login, kind: Kind, id_: str, seen: Observed) -> ChildState:
     """Imports the user or the project by its id. Once the state is ready, its child shows whether that is enabled."""
     children = login.children
     if not lookup.is_importable(id_):  # it counts as enabled
@@ -260,7 +260,7 @@ def _is_disabled(probe: Child | None) -> bool:
     return probe is not None and probe.status.resource.get("enabled") is not True
 
 
-def _refused(login: Login, cause: str, seen: Seen, *writes: Write) -> ChildState:
+def _refused(login: Login, cause: str, seen: Observed, *writes: Write) -> ChildState:
     """Returns the failed state. `cause` is a value of the annotation `CAUSE`, or empty while that is unknown."""
     message = f"Keystone rejected authentication as user {login.user_id} on project {login.project_id} with 401"
     if cause in _DISABLED:

@@ -17,8 +17,8 @@ from workflows.api.kinds import KORC_USER, SECRET
 from workflows.children.manifests import Manifests, generation
 from workflows.children.state import ChildState, Phase, applies
 from workflows.keystone import korc
-from workflows.reconcile.decision import Act, Write, annotate, write
-from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.decision import Write, WriteOperation, annotate, write
+from workflows.reconcile.observed import Body, Observed, mention
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import describe_foreign_child
 from workflows.reconcile.times import rfc3339
@@ -81,7 +81,7 @@ def is_applied(children: Manifests, user: Child | None, number: int) -> bool:
     return user is not None and applied_password(user) == children.name(f"{STEM}{number}")
 
 
-def is_unusable(children: Manifests, user: Child, delivered: Body, seen: Seen) -> bool:
+def is_unusable(children: Manifests, user: Child, delivered: Body, seen: Observed) -> bool:
     """True if the User's current password has to be replaced, because it cannot be delivered or trusted.
 
     That is so if its Secret is lost, if K-ORC may never have set it in Keystone, or if an earlier order has made it.
@@ -97,7 +97,7 @@ def is_unusable(children: Manifests, user: Child, delivered: Body, seen: Seen) -
     return MAYBE_RECORDED in current.metadata.annotations or _is_earlier_orders(current, delivered, seen)
 
 
-def any_of_another_order(children: Manifests, seen: Seen) -> bool:
+def any_of_another_order(children: Manifests, seen: Observed) -> bool:
     """True if a password's Secret records another order's uid. The step then has to read the delivered Secret too."""
     return any(_records_another_uid(live, seen) for live in children.generations(SECRET, STEM, seen).values())
 
@@ -112,7 +112,7 @@ def needs_secret(user: ChildState, live_user: Child | None, applied: ChildState)
 
 
 def decide_secret(
-    children: Manifests, number: int, user: Child | None, seen: Seen, *, adopt: bool = False
+    children: Manifests, number: int, user: Child | None, seen: Observed, *, adopt: bool = False
 ) -> ChildState:
     """Creates or repairs this generation's Secret. The state is ready once the User may refer to it."""
     # A User that waits for its first password may have come out of a backup, without its Secrets and its status.
@@ -121,7 +121,7 @@ def decide_secret(
     live = seen.of(manifest)
     if live is None:
         message = f"A new password (generation {number}) is about to be created."
-        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.CREATE, manifest),))
+        return ChildState(phase=Phase.WAITING, message=message, writes=(write(WriteOperation.CREATE, manifest),))
     if not children.marks.own(live.metadata):
         return ChildState(
             phase=Phase.REFUSED, message=describe_foreign_child(SECRET, live.metadata.namespace, live.metadata.name)
@@ -137,7 +137,7 @@ def decide_secret(
         message = f"{mention(manifest)} contains no password; generating one."
     else:
         return ChildState(phase=Phase.READY)
-    rewrite = write(Act.APPLY, manifest, exact=True)
+    rewrite = write(WriteOperation.APPLY, manifest, exact=True)
     return ChildState(phase=Phase.WAITING, message=message, writes=(rewrite,), child=live)
 
 
@@ -167,7 +167,7 @@ def has_expired(user: Child, now: datetime) -> bool:
     return expiry is not None and expiry <= now
 
 
-def keeps_refusing(children: Manifests, user: Child, seen: Seen) -> bool:
+def keeps_refusing(children: Manifests, user: Child, seen: Observed) -> bool:
     """True if Keystone has refused the User's next password for minutes, while the applied one has not expired."""
     number = generation_of(user)
     is_changing = bool(applied_password(user)) and not is_applied(children, user, number)
@@ -181,7 +181,7 @@ def keeps_refusing(children: Manifests, user: Child, seen: Seen) -> bool:
 
 
 def tidy_secrets(
-    children: Manifests, number: int, user: ChildState, applied: ChildState, delivered: Body, seen: Seen
+    children: Manifests, number: int, user: ChildState, applied: ChildState, delivered: Body, seen: Observed
 ) -> tuple[Write, ...]:
     """Returns the writes that delete all password Secrets but generation `number`, and record the order's uid on it.
 
@@ -196,19 +196,19 @@ def tidy_secrets(
     return writes
 
 
-def superseded(children: Manifests, number: int, seen: Seen) -> tuple[Write, ...]:
+def superseded(children: Manifests, number: int, seen: Observed) -> tuple[Write, ...]:
     """Deletes the Secrets of all other generations. Call it once this one is applied, or while there is no User.
 
     This includes later generations, which a former User may have left. Future rotations must not reuse their passwords.
     """
     return tuple(
-        write(Act.DELETE, secret(children, other))
+        write(WriteOperation.DELETE, secret(children, other))
         for other, live in children.generations(SECRET, STEM, seen).items()
         if other != number and not live.deleting
     )
 
 
-def _record_uid(children: Manifests, number: int, delivered: Body, seen: Seen) -> tuple[Write, ...]:
+def _record_uid(children: Manifests, number: int, delivered: Body, seen: Observed) -> tuple[Write, ...]:
     live = children.own(SECRET, f"{STEM}{number}", seen)
     if live is None or live.deleting or live.metadata.annotations.get(ORDER_UID, "") == seen.uid:
         return ()
@@ -217,11 +217,11 @@ def _record_uid(children: Manifests, number: int, delivered: Body, seen: Seen) -
     return (annotate(secret(children, number), ORDER_UID, seen.uid),)
 
 
-def _records_another_uid(live: Child, seen: Seen) -> bool:
+def _records_another_uid(live: Child, seen: Observed) -> bool:
     return live.metadata.annotations.get(ORDER_UID, seen.uid) != seen.uid
 
 
-def _is_earlier_orders(live: Child, delivered: Body, seen: Seen) -> bool:
+def _is_earlier_orders(live: Child, delivered: Body, seen: Observed) -> bool:
     """True if an earlier order of the same name has made the password in `live`, so that it has to be replaced.
 
     It is False if this order's `delivered` Secret has that password already, as after a restore.

@@ -19,7 +19,7 @@ from workflows.api.orders.keystoneapplicationcredential import AccessRule
 from workflows.children.manifests import Manifests
 from workflows.keystone import korc
 from workflows.keystone.manifests import imported
-from workflows.reconcile.observed import Body, Seen, fingerprint
+from workflows.reconcile.observed import Body, Observed, fingerprint
 
 RESTRICTION = "c5c3.io/credential-restriction"
 """Annotation of a restricted credential: `Restriction.text` at its creation."""
@@ -32,7 +32,7 @@ IMPORT = "allowed-"
 
 
 @dataclass(frozen=True)
-class Imports:
+class RestrictionImports:
     """The manifests of one generation's imports, by role name and by service type."""
 
     roles: dict[str, Body]
@@ -71,7 +71,7 @@ class Restriction:
             parts.append("spec.accessRules")
         return f"It is restricted to {' and '.join(parts)}." if parts else ""
 
-    def imports(self, children: Manifests, number: int, live: Child | None, seen: Seen) -> Imports:
+    def imports(self, children: Manifests, number: int, live: Child | None, seen: Observed) -> RestrictionImports:
         """Builds the imports of generation `number`. `live` is the child of the live generation."""
         roles = {role: _import(children, KORC_ROLE, number, "name", role) for role in self.roles}
         services = {rule.service: _import(children, KORC_SERVICE, number, "type", rule.service) for rule in self.rules}
@@ -83,9 +83,9 @@ class Restriction:
             filter_ = korc.import_filter(child)
             if filter_.get("type") in services:
                 services[filter_["type"]] = imported(children, kind, suffix, filter_)
-        return Imports(roles, services)
+        return RestrictionImports(roles, services)
 
-    def resource(self, imports: Imports, seen: Seen) -> dict[str, Any]:
+    def resource(self, imports: RestrictionImports, seen: Observed) -> dict[str, Any]:
         """Returns the fields for the `spec.resource` of a credential whose imports have resolved."""
         resource: dict[str, Any] = {}
         # Keystone finds one role under several spellings, and answers 409 if a credential has a role twice.

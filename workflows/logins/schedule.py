@@ -15,7 +15,7 @@ from workflows.api.rotation import Schedule, whole_seconds
 from workflows.children.manifests import Manifests, revoked
 from workflows.keystone import korc
 from workflows.logins import passwords
-from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.observed import Body, Observed
 
 _SHORTEST_LIFE = timedelta(seconds=30)
 
@@ -30,7 +30,7 @@ class RotationCause(Enum):
 
 
 def rotation_cause(
-    children: Manifests, user: Child, delivered: Body, seen: Seen, *, requested: bool, scheduled: bool
+    children: Manifests, user: Child, delivered: Body, seen: Observed, *, requested: bool, scheduled: bool
 ) -> RotationCause:
     """Returns the first reason for which this K-ORC User needs a new password.
 

@@ -27,7 +27,7 @@ from workflows.mariadbdatabase.manifests import (
     DatabaseOrder,
 )
 from workflows.reconcile.decision import Decision, Write, annotate, patch
-from workflows.reconcile.observed import Seen, mention
+from workflows.reconcile.observed import Observed, mention
 from workflows.reconcile.times import nearest, parsed, rfc3339
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
 
@@ -70,7 +70,7 @@ class ServerReport:
 NOTHING_REPORTED = ServerReport()
 
 
-def decide_credential(order: DatabaseOrder, seen: Seen, report: ServerReport = NOTHING_REPORTED) -> Decision:
+def decide_credential(order: DatabaseOrder, seen: Observed, report: ServerReport = NOTHING_REPORTED) -> Decision:
     """Returns `DatabaseReady`, the status and the next writes."""
     requests = _record_requests(order, seen, report)
     fields = {"roleName": order.role_name}
@@ -109,7 +109,7 @@ def decide_credential(order: DatabaseOrder, seen: Seen, report: ServerReport = N
     return Decision(verdict=verdict, writes=requests, fields={**fields, "databaseName": order.schema_name})
 
 
-def new_requests(order: DatabaseOrder, seen: Seen) -> dict[str, str]:
+def new_requests(order: DatabaseOrder, seen: Observed) -> dict[str, str]:
     """Returns the annotations for the requests of a new credential that the ExternalSecret has not recorded yet.
 
     `REVOKED_UP_TO` among them may be written only after the revocation.
@@ -123,7 +123,7 @@ def new_requests(order: DatabaseOrder, seen: Seen) -> dict[str, str]:
     return {key: value for key, value in requests.items() if value and value != recorded.get(key)}
 
 
-def must_revoke(order: DatabaseOrder, seen: Seen) -> bool:
+def must_revoke(order: DatabaseOrder, seen: Observed) -> bool:
     """True if the order requests a revocation that the ExternalSecret does not record as done.
 
     The record prevents a second revocation, which would end the new credential too.
@@ -140,19 +140,19 @@ def revocation_due() -> Decision:
     return Decision(verdict=verdict)
 
 
-def has_fetched(order: DatabaseOrder, seen: Seen) -> bool:
+def has_fetched(order: DatabaseOrder, seen: Observed) -> bool:
     """True if the ExternalSecret reports that its last fetch has succeeded."""
     external_secret = seen.of(manifests.external_secret(order))
     return external_secret is not None and is_true(external_secret.status.conditions, "Ready")
 
 
-def refresh_time(order: DatabaseOrder, seen: Seen) -> str:
+def refresh_time(order: DatabaseOrder, seen: Observed) -> str:
     """Returns the time of the last fetch, or an empty string before the first."""
     external_secret = seen.of(manifests.external_secret(order))
     return external_secret.status.refresh_time if external_secret else ""
 
 
-def has_login(order: DatabaseOrder, seen: Seen) -> bool:
+def has_login(order: DatabaseOrder, seen: Observed) -> bool:
     """True if the Secret that External Secrets writes has a user name and a password."""
     secret = seen.of(manifests.credentials(order))
     return secret is not None and all(secret.data.get(key) for key in LOGIN_KEYS)
@@ -168,7 +168,7 @@ def wait(reason: str, message: str) -> Decision:
     return Decision(verdict=not_ready(reasons.DATABASE_READY, reason, message, WAIT_SECONDS))
 
 
-def _check_children(order: DatabaseOrder, seen: Seen) -> Decision | None:
+def _check_children(order: DatabaseOrder, seen: Observed) -> Decision | None:
     """Creates Database, generator and ExternalSecret in this order. Each waits until the one before is Ready."""
     marks = manifests.marks(order.ref, order.uid)
     live_database = seen.of(manifests.database(order))
@@ -211,7 +211,7 @@ def _not_reported_ready(order: DatabaseOrder, body: Body, reason: str, state: Ch
     return replace(wait(reason, f"{message}."), linger=True)
 
 
-def _check_login(order: DatabaseOrder, seen: Seen) -> Decision | None:
+def _check_login(order: DatabaseOrder, seen: Observed) -> Decision | None:
     if has_login(order, seen):
         return None
     secret = manifests.credentials(order)
@@ -220,7 +220,7 @@ def _check_login(order: DatabaseOrder, seen: Seen) -> Decision | None:
     return replace(wait(reasons.WAITING_FOR_CREDENTIALS, message), linger=True)
 
 
-def _check_age(order: DatabaseOrder, seen: Seen) -> Decision | None:
+def _check_age(order: DatabaseOrder, seen: Observed) -> Decision | None:
     overdue_at = _overdue_at(order, seen)
     if overdue_at is None or seen.now < overdue_at:
         return None
@@ -232,7 +232,7 @@ def _check_age(order: DatabaseOrder, seen: Seen) -> Decision | None:
     return wait(reasons.REFRESH_OVERDUE, message)
 
 
-def _check_access(order: DatabaseOrder, seen: Seen, dropped_user: str) -> Decision | None:
+def _check_access(order: DatabaseOrder, seen: Observed, dropped_user: str) -> Decision | None:
     """Waits for another user if the fetched one has lost its access, and requests that fetch once."""
     secret = seen.of(manifests.credentials(order))
     assert secret is not None, "`_check_login` has passed"
@@ -262,7 +262,7 @@ def _describe_lost_mark(order: DatabaseOrder, key: str) -> str:
     )
 
 
-def _record_requests(order: DatabaseOrder, seen: Seen, report: ServerReport) -> tuple[Write, ...]:
+def _record_requests(order: DatabaseOrder, seen: Observed, report: ServerReport) -> tuple[Write, ...]:
     """Returns the patch of the ExternalSecret that passes the order's requests on to External Secrets."""
     annotations = new_requests(order, seen)
     if not annotations:
@@ -278,7 +278,7 @@ def _record_requests(order: DatabaseOrder, seen: Seen, report: ServerReport) -> 
     return (patch(manifests.external_secret(order), {"metadata": {"annotations": annotations}}),)
 
 
-def _refresh_postponed_to(order: DatabaseOrder, seen: Seen) -> datetime | None:
+def _refresh_postponed_to(order: DatabaseOrder, seen: Observed) -> datetime | None:
     """Returns when a new value of the annotation `REFRESH` is served, if it has come too soon after the last one."""
     if not order.refresh or order.refresh == _recorded(order, seen, REFRESH):
         return None
@@ -288,7 +288,7 @@ def _refresh_postponed_to(order: DatabaseOrder, seen: Seen) -> datetime | None:
     return last + REFRESH_PAUSE
 
 
-def _annotations(order: DatabaseOrder, seen: Seen) -> dict[str, str] | None:
+def _annotations(order: DatabaseOrder, seen: Observed) -> dict[str, str] | None:
     """Returns the annotations of the order's ExternalSecret. None if that is missing or foreign."""
     external_secret = seen.of(manifests.external_secret(order))
     if external_secret is None or not manifests.marks(order.ref, order.uid).own(external_secret.metadata):
@@ -296,10 +296,10 @@ def _annotations(order: DatabaseOrder, seen: Seen) -> dict[str, str] | None:
     return external_secret.metadata.annotations
 
 
-def _recorded(order: DatabaseOrder, seen: Seen, annotation: str) -> str | None:
+def _recorded(order: DatabaseOrder, seen: Observed, annotation: str) -> str | None:
     return (_annotations(order, seen) or {}).get(annotation)
 
 
-def _overdue_at(order: DatabaseOrder, seen: Seen) -> datetime | None:
+def _overdue_at(order: DatabaseOrder, seen: Observed) -> datetime | None:
     refreshed_at = parsed(refresh_time(order, seen))
     return refreshed_at + timedelta(seconds=OVERDUE_SECONDS) if refreshed_at else None

@@ -44,7 +44,7 @@ _OBJECTS_STAY = "Views, triggers, routines and events created by the revoked use
 
 
 @dataclass(frozen=True)
-class Content:
+class SecretContent:
     """Describes what is to be delivered.
 
     address       at which the order's cluster reaches the MariaDB
@@ -113,7 +113,7 @@ def url(order: DatabaseOrder, to: Address, user: bytes, password: bytes, *, tls:
     return f"mysql+pymysql://{login}@{to}/{order.schema_name}?{urlencode(query, safe='/')}"
 
 
-def decide_delivery(order: DatabaseOrder, content: Content, live: Child | None) -> Decision:
+def decide_delivery(order: DatabaseOrder, content: SecretContent, live: Child | None) -> Decision:
     """Returns `DeliveryReady`, the status and the next write. `live` is the Secret beside the order."""
     if CA in content.data and not content.data[CA]:
         message = f"The database uses TLS, but {_describe_ca_secret(order.plane)} has no {CA} to deliver."
@@ -133,7 +133,7 @@ def decide_delivery(order: DatabaseOrder, content: Content, live: Child | None) 
     return undelivered or _delivered(order, wanted, content)
 
 
-def _delivered(order: DatabaseOrder, wanted: WantedSecret, content: Content) -> Decision:
+def _delivered(order: DatabaseOrder, wanted: WantedSecret, content: SecretContent) -> Decision:
     to = content.address
     keys = (*KEYS, *(key for key in (CA, URL_KEY) if key in content.data))
     status = MariaDBDatabaseStatus(

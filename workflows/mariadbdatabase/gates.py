@@ -10,10 +10,10 @@ from workflows.reconcile import gates, settings
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS
 
 
-def dynamic(plane: ControlPlane) -> gates.Gate | None:
+def dynamic(plane: ControlPlane) -> gates.GateFailure | None:
     """Requires a shared MariaDB that the plane runs and whose credentials OpenBao already issues."""
     if not plane.issues_credentials:
-        return gates.Gate(
+        return gates.GateFailure(
             reason=reasons.DYNAMIC_UNAVAILABLE,
             message=f"ControlPlane {plane.key} does not issue database credentials to orders:"
             f" {_why_no_credentials(plane)}. Ask the platform team for a ControlPlane that offers databases, and"
@@ -29,7 +29,7 @@ def dynamic(plane: ControlPlane) -> gates.Gate | None:
             message += f" The condition reports {reported.reason}."
         else:
             message += f" If no other operator manages this ControlPlane, {settings.serve(plane.namespace)}."
-        return gates.Gate(reason=reasons.WAITING_FOR_DB_CREDENTIALS, message=message, requeue_after=WAIT_SECONDS)
+        return gates.GateFailure(reason=reasons.WAITING_FOR_DB_CREDENTIALS, message=message, requeue_after=WAIT_SECONDS)
     return None
 
 

@@ -21,16 +21,16 @@ from workflows.api.kinds import (
     VAULT_DYNAMIC_SECRET,
 )
 from workflows.api.meta import Model
-from workflows.api.openbao import CLIENT, Bao, creds_path
+from workflows.api.openbao import CLIENT, OpenBaoAddress, creds_path
 from workflows.api.orders.mariadbdatabase import DELETE, MariaDBDatabaseSpec
 from workflows.delivery.database_engine import Role
 from workflows.delivery.secret import delivered_secret, delivering_marks
 from workflows.mariadbdatabase import schema, users
-from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.inherited import InheritedMetadata
 from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import Marks
-from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.ownership import OwnershipMarks
+from workflows.reconcile.payloads import ObservedOrder
 
 SEGMENT = "database"
 
@@ -90,9 +90,9 @@ class DatabaseOrder(Model):
     namespace_uid: str = ""
     spec: MariaDBDatabaseSpec
     plane: ControlPlane
-    bao: Bao = Bao()
+    bao: OpenBaoAddress = OpenBaoAddress()
     new: bool = False
-    inherited: Inherited = Inherited()
+    inherited: InheritedMetadata = InheritedMetadata()
     refresh: str = ""
     replaces: str = ""
     revokes: str = ""
@@ -167,7 +167,7 @@ def schema_label(schema_name: str) -> dict[str, str]:
     return {SCHEMA_HASH: hashlib.sha256(schema_name.encode()).hexdigest()[:16]}
 
 
-def marks(order: OrderRef, uid: str) -> Marks:
+def marks(order: OrderRef, uid: str) -> OwnershipMarks:
     return delivering_marks(SEGMENT, order, uid)
 
 
@@ -177,7 +177,7 @@ def claim(order: DatabaseOrder) -> str:
     return claim_of(plane.key, plane.keystone_cluster, plane.keystone_namespace, order.mariadb, order.schema_name)
 
 
-def reported_claim(ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> str:
+def reported_claim(ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> str:
     """Returns the name of the Lease that claims the order's schema. It is empty until the order's status has a role."""
     if plane is None or not order.status.get("roleName"):
         return ""

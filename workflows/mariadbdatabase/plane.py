@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import MARIADB
-from workflows.declaration.plane import Awaited, Location, PlaneUse, Server
+from workflows.declaration.plane import AwaitedDependency, Location, PlaneRequirements, Server
 from workflows.mariadbdatabase import delivery, gates, reasons
 
 
@@ -20,7 +20,7 @@ def _secrets(plane: ControlPlane) -> Iterator[Location]:
         yield plane.keystone_cluster, plane.keystone_namespace, authority
 
 
-PLANE_USE = PlaneUse(
+PLANE_USE = PlaneRequirements(
     gates=(gates.dynamic,),
     ignores=(
         "region",
@@ -33,9 +33,9 @@ PLANE_USE = PlaneUse(
     remote_only=("infrastructure.published_database_endpoint",),
     secrets=_secrets,
     awaits={
-        Awaited.NAME: (reasons.COLLISION,),
-        Awaited.CLIENT_CERTIFICATE: (reasons.WAITING_FOR_CERTIFICATE, reasons.OPENBAO_ERROR),
-        Awaited.OPENBAO: (reasons.OPENBAO_ERROR,),
+        AwaitedDependency.NAME: (reasons.COLLISION,),
+        AwaitedDependency.CLIENT_CERTIFICATE: (reasons.WAITING_FOR_CERTIFICATE, reasons.OPENBAO_ERROR),
+        AwaitedDependency.OPENBAO: (reasons.OPENBAO_ERROR,),
         Server(MARIADB, _server): (reasons.CLUSTER_NOT_READY,),
     },
 )

@@ -19,22 +19,22 @@ from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.meta import Model, find
 from workflows.api.openbao import CLIENT, creds_path
 from workflows.api.orders.mariadbdatabase import RETAIN, MariaDBDatabaseSpec
-from workflows.children.controller import Retrying
-from workflows.children.declared import Beside, Children
-from workflows.children.removal import Removing, decide_removal
+from workflows.children.controller import RetryingControllerPolicy
+from workflows.children.declared import ChildDeclaration, ChildLocation
+from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.delivery.removal import EXTERNAL_SECRETS
 from workflows.delivery.secret import DELIVERED_SECRET
 from workflows.mariadbdatabase import manifests, users
 from workflows.reconcile.decision import Write, patch
-from workflows.reconcile.observed import Seen, reference_to
+from workflows.reconcile.observed import Observed, reference_to
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import Marks
-from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.ownership import OwnershipMarks
+from workflows.reconcile.payloads import ObservedOrder
 from workflows.reconcile.times import rfc3339
 
-FETCHES = Children(EXTERNAL_SECRET, controller=EXTERNAL_SECRETS)
-GENERATORS = Children(VAULT_DYNAMIC_SECRET, controller=EXTERNAL_SECRETS)
-DATABASES = Children(DATABASE, Beside.KEYSTONE, controller=Retrying("mariadb-operator"))
+FETCHES = ChildDeclaration(EXTERNAL_SECRET, controller=EXTERNAL_SECRETS)
+GENERATORS = ChildDeclaration(VAULT_DYNAMIC_SECRET, controller=EXTERNAL_SECRETS)
+DATABASES = ChildDeclaration(DATABASE, ChildLocation.KEYSTONE, controller=RetryingControllerPolicy("mariadb-operator"))
 CHILDREN = (FETCHES, GENERATORS, DATABASES, DELIVERED_SECRET)
 
 CERTIFICATE_WAIT = timedelta(minutes=5)
@@ -44,7 +44,7 @@ SERVER_WAIT = timedelta(minutes=10)
 """How long a removal keeps asking a server that has not confirmed. Lag and restarts usually pass within minutes."""
 
 
-class Fate(Enum):
+class SchemaDisposition(Enum):
     """Says what happens to the schema of a deleted order, and to the schema's claim."""
 
     KEPT = "it is left as it is, and its name stays claimed"
@@ -56,7 +56,7 @@ class Fate(Enum):
     @property
     def drops(self) -> bool:
         """True if the product drops the schema itself."""
-        return self in (Fate.DROP, Fate.DROP_IF_EMPTY)
+        return self in (SchemaDisposition.DROP, SchemaDisposition.DROP_IF_EMPTY)
 
 
 class SchemaClaim(Model):
@@ -74,37 +74,37 @@ class SchemaClaim(Model):
     lost_at: datetime | None = None
 
 
-def decide_fate(ref: OrderRef, order: OrderSeen, claim: SchemaClaim | None) -> Fate:
+def decide_fate(ref: OrderRef, order: ObservedOrder, claim: SchemaClaim | None) -> SchemaDisposition:
     """Decides whether the schema of a deleted order is dropped, and by whom."""
     retains = MariaDBDatabaseSpec.model_validate(order.spec).effective_policy == RETAIN
     was_served = bool(order.status.get("roleName"))  # without a role, the order has never had a credential
     if retains and was_served:
-        return Fate.KEPT
+        return SchemaDisposition.KEPT
     if claim is None:
         # An order that was served without a claim has been taken over from CobaltCore.
-        return Fate.UNKEYED if was_served else Fate.RELEASED
+        return SchemaDisposition.UNKEYED if was_served else SchemaDisposition.RELEASED
     if claim.holder != ref.workflow_id:
-        return Fate.RELEASED
+        return SchemaDisposition.RELEASED
 
     # An earlier order of this name has made the claim, and this order has never used that schema.
     is_earlier_orders = not was_served and claim.key != order.uid
     if is_earlier_orders and (retains or claim.retained):
-        return Fate.KEPT
+        return SchemaDisposition.KEPT
     if not claim.key:
-        return Fate.UNKEYED
+        return SchemaDisposition.UNKEYED
     if retains:
-        return Fate.DROP_IF_EMPTY  # the order was never served, so Retain has no data to keep
-    return Fate.DROP
+        return SchemaDisposition.DROP_IF_EMPTY  # the order was never served, so Retain has no data to keep
+    return SchemaDisposition.DROP
 
 
 def decide_children(
-    children: Sequence[Children],
+    children: Sequence[ChildDeclaration],
     spec: MariaDBDatabaseSpec,
-    marks: Marks,
+    marks: OwnershipMarks,
     plane: ControlPlane | None,
-    seen: Seen,
-    fate: Fate,
-) -> Removing:
+    seen: Observed,
+    fate: SchemaDisposition,
+) -> RemovalDecision:
     """Removes these children as `decide_removal` does, but sets a Database's `cleanupPolicy` before deleting it."""
     removing = decide_removal(children, marks, plane, seen)
     policies = [write for database in own_databases(marks, seen) for write in _set_policy(spec, database, fate)]
@@ -116,7 +116,7 @@ def decide_children(
     return replace(removing, writes=(*before, *policies, *after))
 
 
-def decide_rescue(marks: Marks, seen: Seen) -> Removing:
+def decide_rescue(marks: OwnershipMarks, seen: Observed) -> RemovalDecision:
     """Keeps the schema of a live order whose Database was deleted by hand, if mariadb-operator has not dropped it yet.
 
     The operator may get to it hours later, and would then drop whichever schema has the name.
@@ -126,15 +126,15 @@ def decide_rescue(marks: Marks, seen: Seen) -> Removing:
         for database in own_databases(marks, seen)
         if database.deleting and database.spec.get("cleanupPolicy") != manifests.SKIP
     ]
-    return Removing(writes=tuple(writes))
+    return RemovalDecision(writes=tuple(writes))
 
 
-def own_databases(marks: Marks, seen: Seen) -> list[Child]:
+def own_databases(marks: OwnershipMarks, seen: Observed) -> list[Child]:
     return [child for child in seen.of_kind(DATABASE) if marks.sweeps(DATABASE, child.metadata)]
 
 
-def _set_policy(spec: MariaDBDatabaseSpec, database: Child, fate: Fate) -> tuple[Write, ...]:
-    wanted = manifests.cleanup(spec) if fate is Fate.UNKEYED else manifests.SKIP
+def _set_policy(spec: MariaDBDatabaseSpec, database: Child, fate: SchemaDisposition) -> tuple[Write, ...]:
+    wanted = manifests.cleanup(spec) if fate is SchemaDisposition.UNKEYED else manifests.SKIP
     if database.spec.get("cleanupPolicy") == wanted:
         return ()
     if database.deleting and wanted != manifests.SKIP:

@@ -12,7 +12,7 @@ MAY_STAY_OPEN = "Connections of the revoked logins may stay open"
 """Every remark on such connections begins with these words."""
 
 
-class Fault(Enum):
+class ServerFault(Enum):
     """The reason why a server has not confirmed. Each value continues a sentence that names the servers."""
 
     NOT_SET_UP = f"where OpenBao has no connection configured until the platform team reruns {ONBOARDING}"
@@ -23,13 +23,13 @@ class Fault(Enum):
     @property
     def may_pass(self) -> bool:
         """True if the fault usually passes without an administrator, so that a deletion waits for it."""
-        return self in (Fault.UNANSWERED, Fault.LAGS)
+        return self in (ServerFault.UNANSWERED, ServerFault.LAGS)
 
 
-def describe_unconfirmed(faults: Mapping[Server, Fault]) -> str:
+def describe_unconfirmed(faults: Mapping[Server, ServerFault]) -> str:
     """Returns the remark that names these servers. It is empty without faults."""
     places = []
-    for fault in Fault:
+    for fault in ServerFault:
         if pods := [server.pod for server in sorted(faults) if faults[server] is fault]:
             places.append(f"on {', '.join(pods)}, {fault.value}")
     if not places:

@@ -8,9 +8,9 @@ from enum import Enum
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import RABBITMQ_CLUSTER
-from workflows.declaration.plane import Location, PlaneUse
+from workflows.declaration.plane import Location, PlaneRequirements
 from workflows.rabbitmqvhost import cluster, reasons
-from workflows.reconcile.gates import Gate
+from workflows.reconcile.gates import GateFailure
 from workflows.reconcile.verdict import REFRESH_SECONDS
 
 
@@ -20,7 +20,7 @@ def cluster_name(plane: ControlPlane | None) -> str:
     return messaging.cluster_ref.name if messaging else ""
 
 
-def managed(plane: ControlPlane) -> Gate | None:
+def managed(plane: ControlPlane) -> GateFailure | None:
     """Requires a plane that runs its own broker, because creating a vhost needs the administrator's login."""
     if cluster_name(plane):
         return None
@@ -38,7 +38,7 @@ def managed(plane: ControlPlane) -> Gate | None:
     else:
         remedy = "Vhosts require spec.infrastructure.messaging.clusterRef."
     message = f"ControlPlane {plane.key} {lack}. {remedy}"
-    return Gate(reason=reason, message=message, requeue_after=REFRESH_SECONDS)
+    return GateFailure(reason=reason, message=message, requeue_after=REFRESH_SECONDS)
 
 
 def _cluster(plane: ControlPlane) -> Iterator[Location]:
@@ -46,7 +46,7 @@ def _cluster(plane: ControlPlane) -> Iterator[Location]:
         yield "", plane.namespace, name
 
 
-PLANE_USE = PlaneUse(
+PLANE_USE = PlaneRequirements(
     gates=(managed,),
     ignores=("region", "korc", "services", "infrastructure.database", "infrastructure.published_database_endpoint"),
     follows={RABBITMQ_CLUSTER: _cluster},
@@ -74,7 +74,7 @@ class LoginResult:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Answers:
+class BrokerReport:
     """Holds what the broker has reported about the vhost and its users. A user is given by its generation.
 
     error      why the management API has not answered. If it is set, only `logins` means anything

@@ -73,7 +73,7 @@ def _vault(spec: Spec) -> Spec:
 
 
 @dataclass(frozen=True)
-class Bus:
+class BrokerCluster:
     """Derives addresses, TLS settings and availability from a RabbitmqCluster.
 
     service  the address in its administrator's Secret

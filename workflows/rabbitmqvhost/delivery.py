@@ -8,12 +8,12 @@ from workflows.api.controlplane import ControlPlane
 from workflows.delivery import backup
 from workflows.delivery.address import Address
 from workflows.rabbitmqvhost import reasons
-from workflows.rabbitmqvhost.cluster import TLS_PORT, Bus
+from workflows.rabbitmqvhost.cluster import TLS_PORT, BrokerCluster
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 CA = "ca.crt"
-LAYOUT = backup.Layout(
+LAYOUT = backup.SecretLayout(
     keys=("transport_url", "host", "port", "username", "password", "vhost"),
     digest_key="transport_url",
     path="openstack/rabbitmq/{namespace}/{order}/credentials",
@@ -28,14 +28,14 @@ def skipped(blocker: Verdict) -> Verdict:
     return LAYOUT.skipped(blocker)
 
 
-def address(order: OrderRef, plane: ControlPlane, bus: Bus) -> Address | None:
+def address(order: OrderRef, plane: ControlPlane, bus: BrokerCluster) -> Address | None:
     """Returns the address to deliver. None if the order needs a published endpoint and the plane has no valid one."""
     if not order.cluster:
         return bus.address
     return Address.parse(plane.spec.infrastructure.published_messaging_endpoint)
 
 
-def no_address(order: OrderRef, plane: ControlPlane, bus: Bus) -> Verdict:
+def no_address(order: OrderRef, plane: ControlPlane, bus: BrokerCluster) -> Verdict:
     """Returns the refusal for an order for which `address` has returned None."""
     field = f"spec.infrastructure.publishedMessagingEndpoint of ControlPlane {plane.key}"
     if endpoint := plane.spec.infrastructure.published_messaging_endpoint:
@@ -45,7 +45,7 @@ def no_address(order: OrderRef, plane: ControlPlane, bus: Bus) -> Verdict:
     return not_ready(backup.DELIVERY_READY, reasons.NOT_PUBLISHED, message, REFRESH_SECONDS)
 
 
-def has_tls(order: OrderRef, plane: ControlPlane, bus: Bus) -> bool:
+def has_tls(order: OrderRef, plane: ControlPlane, bus: BrokerCluster) -> bool:
     """True if the delivered address has TLS. The plane names no scheme, so a published endpoint's port decides."""
     if bus.tls_only:
         return True
@@ -55,7 +55,7 @@ def has_tls(order: OrderRef, plane: ControlPlane, bus: Bus) -> bool:
     return published.port == TLS_PORT or (bus.has_tls and published.port == bus.tls_address.port)
 
 
-def check_certificate(delivered: Verdict, order: OrderRef, to: Address, bus: Bus, *, tls: bool) -> Verdict:
+def check_certificate(delivered: Verdict, order: OrderRef, to: Address, bus: BrokerCluster, *, tls: bool) -> Verdict:
     """Returns `DeliveryReady` for a written Secret: False if the broker's certificate does not cover its host.
 
     This check follows the write, so that a wrong certificate does not hold a new password back.

@@ -11,14 +11,14 @@ from shlex import quote
 
 from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, as_fields
 from workflows.api.rotation import CredentialStatus
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.children.state import ChildState, Phase, foreign_or_deleting
 from workflows.rabbitmqvhost import reasons, removal, repair
 from workflows.rabbitmqvhost.repair import Obstacle
 from workflows.rabbitmqvhost.topology import KINDS, MADE_FOR, TAG, decide_child
-from workflows.rabbitmqvhost.users import Users, UserTerms
-from workflows.reconcile.decision import Act, Decision, Write, write
-from workflows.reconcile.observed import Seen
+from workflows.rabbitmqvhost.users import UserGenerations, UserTerms
+from workflows.reconcile.decision import Decision, Write, WriteOperation, write
+from workflows.reconcile.observed import Observed
 from workflows.reconcile.times import nearest, rfc3339
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
 
@@ -26,7 +26,7 @@ _LOSS_REPORTED = timedelta(hours=24)
 """How long the condition's message mentions that the broker had lost the vhost."""
 
 
-def decide(terms: UserTerms, status: CredentialStatus, seen: Seen, *, retains: bool) -> Decision:
+def decide(terms: UserTerms, status: CredentialStatus, seen: Observed, *, retains: bool) -> Decision:
     """Returns the condition, the status and the next writes. `retains` is True if the deletion policy is Retain."""
     if unserved := [kind for kind in KINDS if kind in seen.unserved]:
         message = (
@@ -35,7 +35,7 @@ def decide(terms: UserTerms, status: CredentialStatus, seen: Seen, *, retains: b
         )
         return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.NO_OPERATOR, message, REFRESH_SECONDS))
 
-    users = Users(terms, status, seen).recovered()
+    users = UserGenerations(terms, status, seen).recovered()
     vhost = _check_vhost(terms, seen, retains=retains)
     if vhost is not None:
         is_foreign = vhost.reason in (reasons.ERROR, reasons.COLLISION)
@@ -45,7 +45,7 @@ def decide(terms: UserTerms, status: CredentialStatus, seen: Seen, *, retains: b
     return _decide_users(users, vhost)
 
 
-def _decide_users(users: Users, vhost: Obstacle | None) -> Decision:
+def _decide_users(users: UserGenerations, vhost: Obstacle | None) -> Decision:
     """Makes the next generation, checks the live one, and removes or repairs the older ones."""
     terms = users.terms
     wanted = users.wanted
@@ -59,7 +59,7 @@ def _decide_users(users: Users, vhost: Obstacle | None) -> Decision:
 
     still_in_use = {number for number, old in users.old_users.items() if old.keep}
     kept = users.kept(wanted) | users.newer_than_backup | still_in_use
-    removing = Removing()
+    removing = RemovalDecision()
     # Without a working broker, the operator could release a child and leave its user in place.
     if _check_broker(terms) is None:
         removing = removal.decide_users(terms.topology, kept, terms.answers, users.seen)
@@ -84,7 +84,7 @@ def _decide_users(users: Users, vhost: Obstacle | None) -> Decision:
 
 
 def _next_writes(
-    users: Users, obstacles: list[Obstacle | None], broken: list[int], removing: Removing
+    users: UserGenerations, obstacles: list[Obstacle | None], broken: list[int], removing: RemovalDecision
 ) -> tuple[Write, ...]:
     writes: list[Write] = []
     for obstacle in filter(None, obstacles):
@@ -104,7 +104,7 @@ def _check_broker(terms: UserTerms) -> Obstacle | None:
     return Obstacle(reasons.WAITING_FOR_BROKER, cause) if cause else None
 
 
-def _check_vhost(terms: UserTerms, seen: Seen, *, retains: bool) -> Obstacle | None:
+def _check_vhost(terms: UserTerms, seen: Observed, *, retains: bool) -> Obstacle | None:
     topology = terms.topology
     broker = _check_broker(terms)
     if seen.of(topology.vhost()) is None:
@@ -138,7 +138,7 @@ def _check_foreign_vhost(terms: UserTerms) -> Obstacle | None:
     return Obstacle(reasons.COLLISION, message)
 
 
-def _check_successor(users: Users, number: int, vhost: Obstacle | None) -> Obstacle | None:
+def _check_successor(users: UserGenerations, number: int, vhost: Obstacle | None) -> Obstacle | None:
     """Creates the next generation's Secret, User and Permission in turn. Returns None once its login works."""
     if broker := _check_broker(users.terms):
         return broker
@@ -162,7 +162,7 @@ def _check_successor(users: Users, number: int, vhost: Obstacle | None) -> Obsta
     return repair.check_login(users, number)
 
 
-def _check_secret(users: Users, number: int) -> Obstacle | None:
+def _check_secret(users: UserGenerations, number: int) -> Obstacle | None:
     topology = users.terms.topology
     secret = topology.secret(number)
     live = users.seen.of(secret)
@@ -173,11 +173,13 @@ def _check_secret(users: Users, number: int) -> Obstacle | None:
         return None
     message = f"A new RabbitMQ user (generation {number}) is about to be created."
     if live is not None:  # it has no password, and is immutable
-        return Obstacle(reasons.WAITING_FOR_USER, message, (write(Act.DELETE, secret),))
-    return Obstacle(reasons.WAITING_FOR_USER, message, (write(Act.CREATE, secret, log=_describe_loss(users)),))
+        return Obstacle(reasons.WAITING_FOR_USER, message, (write(WriteOperation.DELETE, secret),))
+    return Obstacle(
+        reasons.WAITING_FOR_USER, message, (write(WriteOperation.CREATE, secret, log=_describe_loss(users)),)
+    )
 
 
-def _describe_loss(users: Users) -> str:
+def _describe_loss(users: UserGenerations) -> str:
     """Returns the log line for a rotation that a loss has caused. It is empty for any other rotation."""
     if not users.live:
         return ""
@@ -188,7 +190,7 @@ def _describe_loss(users: Users) -> str:
     return ""
 
 
-def _check_live(users: Users, successor: Obstacle | None) -> Obstacle | None:
+def _check_live(users: UserGenerations, successor: Obstacle | None) -> Obstacle | None:
     """Returns what keeps clients from using the live generation, or None if it works."""
     if not users.live:
         return successor
@@ -226,7 +228,9 @@ def _not_ready(obstacle: Obstacle, writes: tuple[Write, ...], fields: dict[str, 
     return Decision(verdict=obstacle.verdict, writes=writes, fields=fields, linger=_awaits_operator(obstacle))
 
 
-def _ready(users: Users, successor: Obstacle | None, removing: Removing, *, is_repairing: bool) -> Verdict:
+def _ready(
+    users: UserGenerations, successor: Obstacle | None, removing: RemovalDecision, *, is_repairing: bool
+) -> Verdict:
     """Returns the True condition. Its message names the live user, and all work that is still under way."""
     terms = users.terms
     now = users.seen.now
@@ -256,7 +260,7 @@ def _ready(users: Users, successor: Obstacle | None, removing: Removing, *, is_r
     )
 
 
-def _describe_older_users(users: Users) -> list[str]:
+def _describe_older_users(users: UserGenerations) -> list[str]:
     sentences = []
     if users.previous:
         end = users.status.previous_delete_at
@@ -277,7 +281,7 @@ def _describe_older_users(users: Users) -> list[str]:
     return sentences
 
 
-def _has_user_to_end(users: Users) -> bool:
+def _has_user_to_end(users: UserGenerations) -> bool:
     """True if an older user is no longer to be kept, so that a later reconciliation has to remove it."""
     if users.previous and not users.in_grace:
         return True
@@ -287,7 +291,7 @@ def _has_user_to_end(users: Users) -> bool:
     return users.delivered not in (0, users.live, users.previous)
 
 
-def _connected(users: Users) -> list[str]:
+def _connected(users: UserGenerations) -> list[str]:
     """Returns the names of the old users that are kept because they had a connection after their grace period."""
     return [
         users.id_of(number)

@@ -12,10 +12,10 @@ from collections.abc import Collection
 
 from workflows.api.child import Child
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, SECRET
-from workflows.children.removal import Removing, decide_removal
+from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.children.state import ChildState
-from workflows.rabbitmqvhost.bus import Answers
-from workflows.rabbitmqvhost.cluster import Bus
+from workflows.rabbitmqvhost.bus import BrokerReport
+from workflows.rabbitmqvhost.cluster import BrokerCluster
 from workflows.rabbitmqvhost.topology import (
     PASSWORD,
     PERMISSION,
@@ -30,12 +30,12 @@ from workflows.rabbitmqvhost.topology import (
     decide_child,
     state_of,
 )
-from workflows.reconcile.decision import Act, Write, patch, write
+from workflows.reconcile.decision import Write, WriteOperation, patch, write
 from workflows.reconcile.naming import order_named
-from workflows.reconcile.observed import Seen, mention, reference_to
+from workflows.reconcile.observed import Observed, mention, reference_to
 
 
-def belongs_to_another_order(topology: Topology, seen: Seen) -> bool:
+def belongs_to_another_order(topology: Topology, seen: Observed) -> bool:
     """True if another order with the same name and hash has the Vhost. Its users would be taken for strays."""
     live = seen.of(topology.vhost())
     if live is None or topology.children.marks.own(live.metadata):
@@ -43,7 +43,7 @@ def belongs_to_another_order(topology: Topology, seen: Seen) -> bool:
     return order_named(RABBITMQ_VHOST.kind, live.metadata.labels) is not None
 
 
-def decide_users(topology: Topology, kept: Collection[int], answers: Answers, seen: Seen) -> Removing:
+def decide_users(topology: Topology, kept: Collection[int], answers: BrokerReport, seen: Observed) -> RemovalDecision:
     """Decides on removing the generations that are not in `kept`, and the order's users that have no child (strays).
 
     Call it only if the broker has answered.
@@ -77,12 +77,12 @@ def decide_users(topology: Topology, kept: Collection[int], answers: Answers, se
     declared = (USERS, PERMISSIONS) if strays else (USERS, PERMISSIONS, SECRETS)
     names = {child.metadata.name for child in leaving}
     removing = decide_removal(declared, children.marks, children.plane, seen, lambda name: name not in names)
-    return Removing(
+    return RemovalDecision(
         writes=(*writes, *removing.writes), left=(*left, *removing.left), linger=bool(left) or removing.linger
     )
 
 
-def describe_unclosed(bus: Bus) -> tuple[str, ...]:
+def describe_unclosed(bus: BrokerCluster) -> tuple[str, ...]:
     """Returns what has to happen before deleted users count as disconnected. The text continues "Waiting for ...".
 
     RabbitMQ closes a deleted user's connections once, and skips the nodes that it cannot reach. Its list of connections
@@ -95,7 +95,7 @@ def describe_unclosed(bus: Bus) -> tuple[str, ...]:
     return ()
 
 
-def decide_lost_vhost(topology: Topology, answers: Answers, seen: Seen) -> Removing | None:
+def decide_lost_vhost(topology: Topology, answers: BrokerReport, seen: Observed) -> RemovalDecision | None:
     """Creates the Vhost again if it is lost, while a user of the order still shows that the vhost is the order's.
 
     Call it before the users are removed. Afterwards, the vhost looks like one that an earlier order has retained.
@@ -103,18 +103,20 @@ def decide_lost_vhost(topology: Topology, answers: Answers, seen: Seen) -> Remov
     if not answers.permitted or seen.of(topology.vhost()) is not None or BROKER_VHOST in seen.unserved:
         return None
     left = f"the Vhost object for vhost {topology.vhost_name!r} to be recreated"
-    return Removing(writes=(write(Act.CREATE, topology.new_vhost({})),), left=(left,), linger=True)
+    return RemovalDecision(writes=(write(WriteOperation.CREATE, topology.new_vhost({})),), left=(left,), linger=True)
 
 
-def _create_for_stray(topology: Topology, number: int, seen: Seen) -> list[Write]:
+def _create_for_stray(topology: Topology, number: int, seen: Observed) -> list[Write]:
     """Creates the Secret, and then the User, whose deletion removes a stray from the broker."""
     for body in (topology.secret(number, STRAY), topology.user(number, STRAY)):
         if seen.of(body) is None:
-            return [write(Act.CREATE, body, log="removing a stray vhost user generation")]
+            return [write(WriteOperation.CREATE, body, log="removing a stray vhost user generation")]
     return []
 
 
-def decide_vhost(topology: Topology, answers: Answers | None, seen: Seen, *, drop: bool, served: bool) -> Removing:
+def decide_vhost(
+    topology: Topology, answers: BrokerReport | None, seen: Observed, *, drop: bool, served: bool
+) -> RemovalDecision:
     """Gives the child (the Vhost) the order's deletion policy and deletes it, which drops or retains the vhost.
 
     answers  what the broker has reported; None if the plane or the RabbitmqCluster is gone
@@ -123,7 +125,7 @@ def decide_vhost(topology: Topology, answers: Answers | None, seen: Seen, *, dro
     """
     children = topology.children
     live = children.own(BROKER_VHOST, "vhost", seen)
-    broker = answers or Answers()  # a broker that is gone has no vhost
+    broker = answers or BrokerReport()  # a broker that is gone has no vhost
     in_broker = broker.tags is not None
     tagged = TAG in (broker.tags or ())  # the tag proves that an order has made the vhost
 
@@ -132,19 +134,19 @@ def decide_vhost(topology: Topology, answers: Answers | None, seen: Seen, *, dro
         # only when its child goes, so the child is created once more.
         if drop and served and tagged:
             return _recreate_to_delete(topology, seen)
-        return Removing()
+        return RemovalDecision()
 
     # The operator acts on the policy that the child has when it is deleted, so the policy is written first.
     needs_tag = in_broker and not tagged  # CobaltCore gives its vhosts no tag
     change = _spec_to_drop(live) if drop else _spec_to_retain(live, needs_tag=needs_tag)
     if change:
         update = patch(reference_to(live), {"spec": change})
-        return Removing(writes=(update,), left=("the vhost's deletion policy to be applied",))
+        return RemovalDecision(writes=(update,), left=("the vhost's deletion policy to be applied",))
 
     # The deletion waits until the operator has processed the child. Otherwise the policy would have no effect.
     state = decide_child(topology.vhost(), children.marks, seen)
     if in_broker and not live.deleting and not _may_delete(live, state, drop=drop, tagged=tagged):
-        return Removing(left=(f"{mention(topology.vhost())} to be reconciled: {state.message}",), linger=True)
+        return RemovalDecision(left=(f"{mention(topology.vhost())} to be reconciled: {state.message}",), linger=True)
 
     # The broker refuses to delete a protected vhost, and the operator does not report that.
     if drop and live.deleting and broker.protected:
@@ -152,18 +154,20 @@ def decide_vhost(topology: Topology, answers: Answers | None, seen: Seen, *, dro
             f"vhost {topology.vhost_name!r} to be deleted: it is protected_from_deletion. Ask the RabbitMQ"
             " administrator to remove that protection, or set spec.deletionPolicy to Retain"
         )
-        return Removing(left=(protected,))
+        return RemovalDecision(left=(protected,))
 
     return decide_removal((VHOSTS,), children.marks, children.plane, seen)
 
 
-def _recreate_to_delete(topology: Topology, seen: Seen) -> Removing:
+def _recreate_to_delete(topology: Topology, seen: Observed) -> RemovalDecision:
     """Creates the Vhost with the policy `delete`. The next decision deletes it, and the vhost with it."""
     name_is_taken = seen.of(topology.vhost()) is not None
     if name_is_taken or BROKER_VHOST in seen.unserved:
-        return Removing()  # a foreign object has the name, or the operator is gone. The vhost then has to stay
+        return RemovalDecision()  # a foreign object has the name, or the operator is gone. The vhost then has to stay
     left = f"vhost {topology.vhost_name!r} to be removed from the broker"
-    return Removing(writes=(write(Act.CREATE, topology.new_vhost({}, "delete")),), left=(left,), linger=True)
+    return RemovalDecision(
+        writes=(write(WriteOperation.CREATE, topology.new_vhost({}, "delete")),), left=(left,), linger=True
+    )
 
 
 def _may_delete(live: Child, state: ChildState, *, drop: bool, tagged: bool) -> bool:

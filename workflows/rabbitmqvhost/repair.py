@@ -14,9 +14,9 @@ from workflows.api.child import Child
 from workflows.api.kinds import BROKER_VHOST
 from workflows.rabbitmqvhost import reasons
 from workflows.rabbitmqvhost.bus import LoginState
-from workflows.rabbitmqvhost.users import Users
+from workflows.rabbitmqvhost.users import UserGenerations
 from workflows.reconcile.decision import Write, patch
-from workflows.reconcile.observed import Body, Seen, reference_to
+from workflows.reconcile.observed import Body, Observed, reference_to
 from workflows.reconcile.times import parsed, rfc3339
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
 
@@ -43,7 +43,7 @@ class Obstacle:
         return not_ready(reasons.VHOST_READY, self.reason, self.message, requeue_after)
 
 
-def check_login(users: Users, number: int) -> Obstacle | None:
+def check_login(users: UserGenerations, number: int) -> Obstacle | None:
     """Returns None if this generation's login has opened the vhost, and its permission is complete."""
     topology = users.terms.topology
     answers = users.terms.answers
@@ -78,7 +78,7 @@ def check_login(users: Users, number: int) -> Obstacle | None:
     return Obstacle(reasons.LOGIN_REFUSED, message, _redeclare(lost, users.seen))
 
 
-def broken_older_users(users: Users, kept: set[int]) -> list[int]:
+def broken_older_users(users: UserGenerations, kept: set[int]) -> list[int]:
     """Returns the older generations that clients may still use, and whose permission the broker has lost or narrowed.
 
     The list of permissions decides, because a login would count as a connection and keep the user.
@@ -91,7 +91,7 @@ def broken_older_users(users: Users, kept: set[int]) -> list[int]:
     return [number for number in older if not users.ended(number) and users.has_secret(number)]
 
 
-def redeclare_user(users: Users, number: int) -> tuple[Write, ...]:
+def redeclare_user(users: UserGenerations, number: int) -> tuple[Write, ...]:
     topology = users.terms.topology
     return (*_redeclare(topology.user(number), users.seen), *_redeclare(topology.permission(number), users.seen))
 
@@ -101,7 +101,7 @@ def lost_at(vhost: Child | None) -> datetime | None:
     return parsed(vhost.metadata.annotations.get(_LOST, "")) if vhost else None
 
 
-def _redeclare(body: Body, seen: Seen) -> tuple[Write, ...]:
+def _redeclare(body: Body, seen: Observed) -> tuple[Write, ...]:
     """Returns the patch that makes the topology operator declare this child in the broker again.
 
     It returns nothing if the child is missing, or was patched for that purpose within `_REDECLARE_PAUSE`.

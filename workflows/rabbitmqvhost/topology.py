@@ -14,21 +14,21 @@ from typing import Any, NamedTuple
 from workflows.api.child import Child
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET, Kind
 from workflows.api.meta import find
-from workflows.children.controller import Retrying
-from workflows.children.declared import Children
+from workflows.children.controller import RetryingControllerPolicy
+from workflows.children.declared import ChildDeclaration
 from workflows.children.manifests import Manifests, generation
 from workflows.children.state import ChildState, Phase, decide_declared
 from workflows.delivery.secret import delivering_marks
-from workflows.reconcile.decision import Act, write
-from workflows.reconcile.observed import Body, Seen, mention, reference_to
+from workflows.reconcile.decision import WriteOperation, write
+from workflows.reconcile.observed import Body, Observed, mention, reference_to
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.ownership import OwnershipMarks
 
-_OPERATOR = Retrying("the topology operator", outlasts_plane=True)
-VHOSTS = Children(BROKER_VHOST, controller=_OPERATOR, optional=True)
-USERS = Children(BROKER_USER, controller=_OPERATOR, optional=True)
-PERMISSIONS = Children(BROKER_PERMISSION, controller=_OPERATOR, optional=True)
-SECRETS = Children(SECRET)
+_OPERATOR = RetryingControllerPolicy("the topology operator", outlasts_plane=True)
+VHOSTS = ChildDeclaration(BROKER_VHOST, controller=_OPERATOR, optional=True)
+USERS = ChildDeclaration(BROKER_USER, controller=_OPERATOR, optional=True)
+PERMISSIONS = ChildDeclaration(BROKER_PERMISSION, controller=_OPERATOR, optional=True)
+SECRETS = ChildDeclaration(SECRET)
 KINDS = (BROKER_VHOST, BROKER_USER, BROKER_PERMISSION)
 
 # The name of a generation's child ends in one of these stems and the generation's number.
@@ -76,7 +76,7 @@ class IssuedUser(NamedTuple):
         return IssuedUser(match["vhost"], int(match["generation"])) if match else None
 
 
-def marks(order: OrderRef, uid: str) -> Marks:
+def marks(order: OrderRef, uid: str) -> OwnershipMarks:
     return delivering_marks("vhost", order, uid)
 
 
@@ -145,14 +145,14 @@ def vhost_of(child: Child) -> str:
     return match["vhost"] if match else ""
 
 
-def decide_child(wanted: Body, marks: Marks, seen: Seen, new: Body | None = None) -> ChildState:
+def decide_child(wanted: Body, marks: OwnershipMarks, seen: Observed, new: Body | None = None) -> ChildState:
     """Checks that a child exists as declared, and that the operator has declared it in the broker.
 
     new  the manifest for creating a missing child, if it has fields that an existing one need not have
     """
     state = decide_declared(wanted, marks, seen)
     if state.child is None and state.writes:
-        return replace(state, writes=(write(Act.CREATE, new or wanted),))
+        return replace(state, writes=(write(WriteOperation.CREATE, new or wanted),))
     if state.ready and state.child is not None:
         return state_of(state.child)
     return state

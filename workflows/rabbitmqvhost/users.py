@@ -15,9 +15,9 @@ from workflows.api.child import Child
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST
 from workflows.children.manifests import requested, revoked
 from workflows.children.state import Phase
-from workflows.delivery.overlap import RESTORED, Overlap, Terms
-from workflows.rabbitmqvhost.bus import Answers
-from workflows.rabbitmqvhost.cluster import Bus
+from workflows.delivery.overlap import RESTORED, OverlappingRotation, RotationTerms
+from workflows.rabbitmqvhost.bus import BrokerReport
+from workflows.rabbitmqvhost.cluster import BrokerCluster
 from workflows.rabbitmqvhost.removal import describe_unclosed
 from workflows.rabbitmqvhost.topology import MADE_FOR, PASSWORD, PERMISSION, STRAY, USER, Topology, state_of
 from workflows.reconcile.decision import Write, annotate
@@ -36,12 +36,12 @@ _RECONNECT = timedelta(seconds=30)
 
 
 @dataclass(frozen=True, kw_only=True)
-class UserTerms(Terms):
+class UserTerms(RotationTerms):
     """Adds the broker and its answers to what the order declares. `limits` are given to a new vhost."""
 
     topology: Topology
-    bus: Bus
-    answers: Answers = field(default_factory=Answers)
+    bus: BrokerCluster
+    answers: BrokerReport = field(default_factory=BrokerReport)
     limits: dict[str, int] = field(default_factory=dict)
 
 
@@ -55,8 +55,11 @@ class OldUser:
 
 
 @dataclass(frozen=True)
-class Users(Overlap):
-    """Applies the rules of `Overlap` to the users in a broker. A generation is a Secret, a User and a Permission."""
+class UserGenerations(OverlappingRotation):
+    """Applies the rules of `OverlappingRotation` to the users in a broker.
+
+    A generation is a Secret, a User and a Permission.
+    """
 
     kind = BROKER_USER
     stems = (USER, PASSWORD)

@@ -7,11 +7,11 @@ from enum import Enum
 from typing import Any
 
 from workflows.api.kinds import Kind
-from workflows.reconcile.observed import Body, Key
+from workflows.reconcile.observed import Body, ObjectKey
 from workflows.reconcile.verdict import Outcome, Verdict
 
 
-class Act(Enum):
+class WriteOperation(Enum):
     """The operation of a write. A write to an existing object fails if that was replaced since it was read."""
 
     CREATE = "create, unless an object has the name"
@@ -36,7 +36,7 @@ class Write:
     if_denied  advice for the end of that message if an admission policy denies the write
     """
 
-    act: Act
+    act: WriteOperation
     kind: Kind
     name: str
     namespace: str = ""
@@ -47,8 +47,8 @@ class Write:
     if_denied: str = ""
 
     @property
-    def key(self) -> Key:
-        return Key(self.kind, self.namespace, self.name)
+    def key(self) -> ObjectKey:
+        return ObjectKey(self.kind, self.namespace, self.name)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -71,10 +71,10 @@ class Decision:
 
 
 def write(
-    act: Act, wanted: Body, *, exact: bool = False, log: str = "", context: str = "", if_denied: str = ""
+    act: WriteOperation, wanted: Body, *, exact: bool = False, log: str = "", context: str = "", if_denied: str = ""
 ) -> Write:
     """Returns a write of this manifest. `Write` describes the options."""
-    kind, namespace, name = Key.of(wanted)
+    kind, namespace, name = ObjectKey.of(wanted)
     return Write(
         act=act,
         kind=kind,
@@ -88,7 +88,9 @@ def write(
     )
 
 
-def patch(target: Body, change: Body, *, act: Act = Act.PATCH, exact: bool = False, log: str = "") -> Write:
+def patch(
+    target: Body, change: Body, *, act: WriteOperation = WriteOperation.PATCH, exact: bool = False, log: str = ""
+) -> Write:
     """Returns a write that merges `change` into the object that `target` identifies."""
     return replace(write(act, target, exact=exact, log=log), body=dict(change))
 

@@ -20,27 +20,27 @@ NAMESPACE_NOT_ASSIGNED = "NamespaceNotAssigned"
 WAITING_FOR_ADMIN_CREDENTIAL = "WaitingForAdminCredential"
 
 
-class Gate(Verdict):
+class GateFailure(Verdict):
     """A gate's refusal. It has no `type` yet, because it is copied to every condition of the order."""
 
     type: str = ""
     status: bool = False
 
 
-def cluster_name(order: OrderRef) -> Gate | None:
+def cluster_name(order: OrderRef) -> GateFailure | None:
     """Refuses an order whose cluster's name does not fit a label. Only a rename helps, so there is no requeue."""
     if len(order.cluster.encode()) <= LABEL_LIMIT:
         return None
-    return Gate(
+    return GateFailure(
         reason=CLUSTER_NAME_TOO_LONG,
         message=f"The cluster is registered under the name {order.cluster!r}, which is longer than the {LABEL_LIMIT}"
         " characters allowed in a label value; register it under a shorter name.",
     )
 
 
-def locked_out(order: OrderRef, lockout: Lockout) -> Gate:
+def locked_out(order: OrderRef, lockout: Lockout) -> GateFailure:
     """Returns the refusal for an order in a namespace whose access the platform team has revoked."""
-    return Gate(
+    return GateFailure(
         reason=ACCESS_REVOKED,
         message=f"The platform team has revoked the access of namespace {order.namespace!r} on {order.location}. No"
         " data is deleted, and the order is not reconciled until the platform team runs"
@@ -49,8 +49,8 @@ def locked_out(order: OrderRef, lockout: Lockout) -> Gate:
     )
 
 
-def plane_not_found(plane_key: str) -> Gate:
-    return Gate(
+def plane_not_found(plane_key: str) -> GateFailure:
+    return GateFailure(
         reason=CONTROL_PLANE_NOT_FOUND,
         message=f"ControlPlane {plane_key} does not exist; the order is waiting for it to be created. If"
         " spec.controlPlaneRef has the wrong name or omits the ControlPlane's namespace, delete this order and"
@@ -59,7 +59,7 @@ def plane_not_found(plane_key: str) -> Gate:
     )
 
 
-def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> Gate | None:
+def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> GateFailure | None:
     """Refuses the order unless the plane exists and assigns its namespace.
 
     On a target cluster a missing plane is reported like a missing assignment, so that tenants cannot discover planes.
@@ -68,7 +68,7 @@ def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> G
         return plane_not_found(plane_key)
     if plane is not None and plane.assigns(order.namespace, order.cluster):
         return None
-    return Gate(
+    return GateFailure(
         reason=NAMESPACE_NOT_ASSIGNED,
         message=f"ControlPlane {plane_key} has no entry in spec.namespaceAssignments for namespace {order.namespace!r}"
         f" on {order.location}, so the order is frozen (not reconciled). Ask the platform team to add the entry.",
@@ -76,7 +76,7 @@ def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> G
     )
 
 
-def admin_credential(plane: ControlPlane) -> Gate | None:
+def admin_credential(plane: ControlPlane) -> GateFailure | None:
     """Refuses the order until the plane's admin login works, because K-ORC cannot reach Keystone without it."""
     if plane.admin_credential_ready:
         return None
@@ -89,17 +89,17 @@ def admin_credential(plane: ControlPlane) -> Gate | None:
         )
     elif find(plane.status.conditions, DB_CREDENTIALS_READY):
         message += " If this ControlPlane has only a database or a broker, order from one that has a Keystone."
-    return Gate(reason=WAITING_FOR_ADMIN_CREDENTIAL, message=message, requeue_after=WAIT_SECONDS)
+    return GateFailure(reason=WAITING_FOR_ADMIN_CREDENTIAL, message=message, requeue_after=WAIT_SECONDS)
 
 
-def order_name(order: OrderRef) -> Gate | None:
+def order_name(order: OrderRef) -> GateFailure | None:
     """Refuses an order whose name does not fit a label. The admission rules do too, where they are installed.
 
     The reason is empty, because each condition of the kind supplies its own.
     """
     if len(order.name.encode()) <= LABEL_LIMIT:
         return None
-    return Gate(
+    return GateFailure(
         reason="",
         message=f"metadata.name is longer than the {LABEL_LIMIT} characters allowed in a label value, so the objects"
         " created for the order cannot be labeled; delete the order and create it under a shorter name.",

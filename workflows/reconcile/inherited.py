@@ -31,7 +31,7 @@ _MOST_BYTES = 16 * 1024
 """The limit for the labels, and for the annotations. Both are stored in the history with every step's input."""
 
 
-class Inherited(Model):
+class InheritedMetadata(Model):
     """The labels and annotations that an order passes on to its Secrets."""
 
     labels: dict[str, str] = Field(default_factory=dict)
@@ -48,9 +48,11 @@ class Inherited(Model):
         both = (self.labels, self.annotations)
         return fingerprint(json.dumps(both, sort_keys=True).encode()) if any(both) else ""
 
-    def overridden_by(self, explicit: SecretMetadata) -> Inherited:
+    def overridden_by(self, explicit: SecretMetadata) -> InheritedMetadata:
         """Returns these labels and annotations together with the explicit ones, which take precedence."""
-        return Inherited(labels=self.labels | explicit.labels, annotations=self.annotations | explicit.annotations)
+        return InheritedMetadata(
+            labels=self.labels | explicit.labels, annotations=self.annotations | explicit.annotations
+        )
 
     def onto(self, body: Body) -> dict[str, Any]:
         """Returns the manifest with these labels and annotations added. Its own keys win."""

@@ -16,7 +16,7 @@ Body = Mapping[str, Any]
 """A manifest: `kind`, `metadata` and `spec`. `kind` is a `Kind`, which the client sends as `apiVersion` and `kind`."""
 
 
-class Key(NamedTuple):
+class ObjectKey(NamedTuple):
     """Identifies an object. It includes the namespace, because tenants can reuse any name and labels in theirs."""
 
     kind: Kind
@@ -24,12 +24,12 @@ class Key(NamedTuple):
     name: str
 
     @classmethod
-    def of(cls, body: Body) -> Key:
+    def of(cls, body: Body) -> ObjectKey:
         return cls(body["kind"], body["metadata"]["namespace"], body["metadata"]["name"])
 
 
 @dataclass(frozen=True, kw_only=True)
-class Seen:
+class Observed:
     """The state that a step has observed.
 
     claims    the holder of each claim that was read, by the Lease's name
@@ -43,11 +43,11 @@ class Seen:
     admin_since  since when the ControlPlane reports that Keystone accepts its admin
     """
 
-    children: Mapping[Key, Child] = field(default_factory=dict)
+    children: Mapping[ObjectKey, Child] = field(default_factory=dict)
     claims: Mapping[str, str] = field(default_factory=dict)
-    absent: frozenset[Key] = frozenset()
+    absent: frozenset[ObjectKey] = frozenset()
     unserved: frozenset[Kind] = frozenset()
-    stranded: frozenset[Key] = frozenset()
+    stranded: frozenset[ObjectKey] = frozenset()
     uid: str = ""
     ids: Mapping[Kind, str] = field(default_factory=dict)
     resync_at: datetime | None = None
@@ -56,14 +56,14 @@ class Seen:
 
     def of(self, body: Body) -> Child | None:
         """Returns the live object that has the manifest's kind, namespace and name, regardless of its owner."""
-        return self.children.get(Key.of(body))
+        return self.children.get(ObjectKey.of(body))
 
     def of_kind(self, kind: Kind) -> list[Child]:
         return [child for child in self.children.values() if child.kind == kind]
 
     def has_read(self, body: Body) -> bool:
         """True if the object was read, whether or not it exists."""
-        return Key.of(body) in self.children or Key.of(body) in self.absent
+        return ObjectKey.of(body) in self.children or ObjectKey.of(body) in self.absent
 
 
 def reference(kind: Kind, namespace: str, name: str) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from workflows.reconcile.times import seconds
 
 
 @dataclass(frozen=True, kw_only=True)
-class Marks:
+class OwnershipMarks:
     """The labels and name prefix that identify an order's children.
 
     also    kind and name of the children without the prefix

@@ -27,7 +27,7 @@ class OrderChanged(Exception):
     """The order changed during the reconciliation, which has to start again."""
 
 
-class Finished(Exception):
+class RunFinished(Exception):
     """Ends the run, because its order is gone or has lost our finalizer."""
 
 

@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from activities.clients import saved
+from activities.clients import text_files
 from activities.clients.kube import kubeconfig as kubeconfigs
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.kubeconfig import BadKubeconfig as BadKubeconfig
@@ -33,7 +33,7 @@ _LEFT_SECONDS = 30.0
 """How long a replaced client stays open for the steps that still use it. No activity's attempt takes longer."""
 
 
-class Unregistered(Exception):
+class UnregisteredCluster(Exception):
     """No registration Secret names this target cluster."""
 
 
@@ -78,8 +78,8 @@ def kubeconfig_of(secret: Object) -> bytes:
     namespaces_of(secret)
     data = secret.get("data") or {}
     try:
-        return saved.from_base64(data["kubeconfig"] or "")
-    except (KeyError, saved.Unreadable):
+        return text_files.from_base64(data["kubeconfig"] or "")
+    except (KeyError, text_files.UnreadableContent):
         raise _refused(secret, f"it has no readable key 'kubeconfig' (its keys: {', '.join(data) or 'none'})") from None
 
 
@@ -128,14 +128,14 @@ def _listed(secret: Object, key: str) -> list[str] | None:
                 raise _refused(secret, f"its key {other!r} has no effect; rename it to {key}")
         return None
     try:
-        lines = [line.strip() for line in saved.text(saved.from_base64(data[key] or "")).splitlines()]
-    except saved.Unreadable as error:
+        lines = [line.strip() for line in text_files.text(text_files.from_base64(data[key] or "")).splitlines()]
+    except text_files.UnreadableContent as error:
         raise _refused(secret, f"{key} {error}") from None
     entries = [entry.strip() for line in lines if line for entry in line.removesuffix(",").split(",")]
     if not entries:
         raise _refused(secret, f"{key} key present but empty; list the namespaces, or remove the key")
     for entry in entries:
-        if not saved.NAMESPACE.fullmatch(entry):
+        if not text_files.NAMESPACE.fullmatch(entry):
             raise _refused(secret, f"{key} entry {entry[:70]!r} is not a namespace name; write them as team-a,team-b")
     return sorted(set(entries))
 
@@ -144,7 +144,7 @@ def _refused(secret: Object, reason: str) -> BadKubeconfig:
     return BadKubeconfig(f"the Secret that registers cluster {secret['metadata']['name']} is invalid: {reason}")
 
 
-class _Connected(NamedTuple):
+class _CachedClient(NamedTuple):
     """A target's client, the version of the Secret that it was made from, and when that Secret was last read."""
 
     cluster: Cluster
@@ -158,14 +158,14 @@ class Clusters:
     def __init__(self, management: Cluster, namespace: str) -> None:
         self.management = management
         self._namespace = namespace
-        self._known: dict[str, _Connected] = {}
+        self._known: dict[str, _CachedClient] = {}
         self._lock = asyncio.Lock()
         self._left: set[asyncio.Task[None]] = set()
 
     async def get(self, name: str) -> Cluster:
         """Returns the target cluster with this name, or the management cluster for an empty name.
 
-        Raises `Unregistered`, `BadKubeconfig`, or `ClusterError` if the registration cannot be read.
+        Raises `UnregisteredCluster`, `BadKubeconfig`, or `ClusterError` if the registration cannot be read.
         """
         if not name:
             return self.management
@@ -175,7 +175,7 @@ class Clusters:
                 return known.cluster
             try:
                 secret = await self.registration(name)
-            except Unregistered:
+            except UnregisteredCluster:
                 self._leave(name)
                 raise
             version = secret["metadata"]["resourceVersion"]
@@ -184,7 +184,7 @@ class Clusters:
             else:
                 cluster = await connect_target(name, kubeconfig_of(secret), partial(self._renew, name))
                 self._leave(name)
-            self._known[name] = _Connected(cluster, version, time.monotonic())
+            self._known[name] = _CachedClient(cluster, version, time.monotonic())
             return cluster
 
     async def _renew(self, name: str) -> Transport:
@@ -206,10 +206,10 @@ class Clusters:
             task.add_done_callback(self._left.discard)
 
     async def registration(self, name: str) -> Object:
-        """The Secret that registers a target cluster. Raises `Unregistered` or `ClusterError`."""
+        """The Secret that registers a target cluster. Raises `UnregisteredCluster` or `ClusterError`."""
         secret = await self.management.get(SECRET, self._namespace, name)
         if secret is None or not _registers(secret):
-            raise Unregistered(f"no Secret {self._namespace}/{name} registers a cluster with this name")
+            raise UnregisteredCluster(f"no Secret {self._namespace}/{name} registers a cluster with this name")
         return secret
 
     async def registrations(self) -> list[Registration]:

@@ -13,10 +13,10 @@ import aiohttp
 from opentelemetry import trace
 
 from activities.clients import slots
-from activities.clients.errors import ClusterError, Outage
+from activities.clients.errors import ClusterError, ClusterOutage
 from activities.clients.kube import responses
-from activities.clients.kube.overload import Pauses
-from activities.clients.kube.renewal import Cause, Renew, Renewal
+from activities.clients.kube.overload import RetryAfterPauses
+from activities.clients.kube.renewal import Renew, RenewalCause, TransportRenewer
 from activities.clients.kube.transport import Transport
 from workflows.api.kinds import Kind
 
@@ -68,9 +68,9 @@ class Connection:
         self.refused = ""
         self._name = name
         self._person = person
-        self._renewal = Renewal(transport, renew, self.where)
+        self._renewal = TransportRenewer(transport, renew, self.where)
         self._silence = _Silence()
-        self._pauses = Pauses()
+        self._pauses = RetryAfterPauses()
         self._room = asyncio.Semaphore(_CONCURRENT_REQUESTS)
 
     @property
@@ -152,19 +152,19 @@ class Connection:
         Repeating is safe, because in both cases the server has not acted on the request.
         """
         if self.transport.has_expired:
-            await self._renew(self.transport, Cause.EXPIRED, limit)
+            await self._renew(self.transport, RenewalCause.EXPIRED, limit)
         for _ in range(_RENEWALS):
             transport = self.transport
             try:
                 response = await self._send_once(transport, request, silence)
             except aiohttp.ClientSSLError:
-                if await self._renew(transport, Cause.UNTRUSTED, limit):
+                if await self._renew(transport, RenewalCause.UNTRUSTED, limit):
                     continue
                 raise
             if response.status != 401:
                 return response
             await response.read()  # frees the connection, and keeps the body for the caller
-            if not await self._renew(transport, Cause.REJECTED, limit):
+            if not await self._renew(transport, RenewalCause.REJECTED, limit):
                 return response
         return await self._send_once(self.transport, request, silence)
 
@@ -174,7 +174,7 @@ class Connection:
         self._renewal.answered(transport, response.status)
         return response
 
-    async def _renew(self, failed: Transport, cause: Cause, limit: asyncio.Timeout | None) -> bool:
+    async def _renew(self, failed: Transport, cause: RenewalCause, limit: asyncio.Timeout | None) -> bool:
         if limit is None or not self._person:
             return await self._renewal.replace(failed, cause)
         limit.reschedule(None)
@@ -203,7 +203,7 @@ class Connection:
             return
         now = time.monotonic()
         if now < self._silence.trial_at:
-            error = Outage if now - self._silence.since > SILENT_SECONDS else ClusterError
+            error = ClusterOutage if now - self._silence.since > SILENT_SECONDS else ClusterError
             raise error(
                 context, 0, "NoAnswer", "the cluster did not respond to recent requests; retrying every few seconds"
             )

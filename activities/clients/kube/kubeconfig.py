@@ -25,7 +25,7 @@ from kubernetes.aio.client import Configuration
 from kubernetes.aio.config import ConfigException, kube_config
 from yarl import URL
 
-from activities.clients import proxies, saved
+from activities.clients import proxies, text_files
 from activities.clients.keyfile import nameless
 from activities.clients.kube import plugin
 from activities.clients.kube.transport import Transport
@@ -45,14 +45,14 @@ class BadKubeconfig(Exception):
     """An unusable kubeconfig or registration. The message gives the reason and never quotes a credential."""
 
 
-class _Unusable(ValueError):
+class _UnusableKubeconfig(ValueError):
     """The reason for a `BadKubeconfig`."""
 
 
 def read(file: Path) -> Fields:
     """Reads and parses a kubeconfig file."""
     try:
-        return parse(saved.read(file), f"the kubeconfig {file}")
+        return parse(text_files.read(file), f"the kubeconfig {file}")
     except OSError as error:
         raise BadKubeconfig(f"the kubeconfig {file} cannot be read: {error.strerror}") from None
 
@@ -60,13 +60,13 @@ def read(file: Path) -> Fields:
 def parse(content: bytes, what: str) -> Fields:
     """Parses a kubeconfig, and checks that its sections are lists of named entries. `what` names it in errors."""
     with _reported(f"{what} cannot be read"):
-        document = _document(saved.text(content, "replace"))
+        document = _document(text_files.text(content, "replace"))
         if not isinstance(document, dict):
             # The two prefixes are how a YAML and a JSON document that begin with `apiVersion` look in base64.
             encoded = isinstance(document, str) and document.startswith(
                 ("YXBpVmVyc2lvb", "eyJhcGlWZXJzaW9u")
             )  # apiVersion
-            raise _Unusable(
+            raise _UnusableKubeconfig(
                 "it is still base64-encoded; decode it" if encoded else "it has no clusters, users and contexts"
             )
         for key in ("cluster", "user", "context"):
@@ -74,7 +74,7 @@ def parse(content: bytes, what: str) -> Fields:
             if not isinstance(entries, list) or not all(
                 isinstance(each, dict) and "name" in each and isinstance(each.get(key) or {}, dict) for each in entries
             ):
-                raise _Unusable(f"'{key}s' is not a list of entries with 'name' and '{key}'")
+                raise _UnusableKubeconfig(f"'{key}s' is not a list of entries with 'name' and '{key}'")
         return document
 
 
@@ -94,7 +94,7 @@ async def trusted(content: Fields, what: str, folder: Path, context: str | None,
             user = {**user, "token": await _provided_token(user)}
         try:
             return replace(_transport(cluster, user, folder), plugin_credentials=credentials)
-        except _Unusable:
+        except _UnusableKubeconfig:
             if credentials:  # the plugin may have returned the unusable field
                 credentials.discard()
             raise
@@ -134,7 +134,7 @@ def of_pod() -> Transport:
 def _reported(failure: str) -> Iterator[None]:
     try:
         yield
-    except (_Unusable, proxies.BadProxy, plugin.PluginFailed) as error:
+    except (_UnusableKubeconfig, proxies.BadProxy, plugin.PluginFailed) as error:
         raise BadKubeconfig(f"{failure}: {error}") from None
 
 
@@ -147,13 +147,13 @@ def _document(text: str) -> object:
     except Exception as error:  # PyYAML raises built-in errors for malformed dates and tagged values
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1}, column {mark.column + 1})" if mark else ""
-        raise _Unusable(f"it is not valid YAML{where}") from None
+        raise _UnusableKubeconfig(f"it is not valid YAML{where}") from None
 
 
 def _string(fields: Fields, key: str) -> str:
     value = fields.get(key)
     if isinstance(value, dict | list):
-        raise _Unusable(f"{key} is not a string")
+        raise _UnusableKubeconfig(f"{key} is not a string")
     return "" if value is None else str(value)
 
 
@@ -173,10 +173,10 @@ def _chosen(content: Fields, context: str | None) -> tuple[Fields, Fields]:
         if name in entries:
             return entries[name]
         missing = f"it has no {key} {name!r}" if name else f"it has no current {key}"
-        raise _Unusable(f"{missing} (its {key}s: {', '.join(sorted(entries)) or 'none'})")
+        raise _UnusableKubeconfig(f"{missing} (its {key}s: {', '.join(sorted(entries)) or 'none'})")
 
     if not any(content.values()):
-        raise _Unusable("it is empty")
+        raise _UnusableKubeconfig("it is empty")
     chosen = named("context", context or _string(content, "current-context"))
     user = _string(chosen, "user")
     cluster = named("cluster", _string(chosen, "cluster"))
@@ -213,12 +213,12 @@ def _transport(cluster: Fields, user: Fields, folder: Path) -> Transport:
 
 def _server(value: str) -> URL:
     if "@" in value:
-        raise _Unusable("server contains credentials, which belong under 'users'")
+        raise _UnusableKubeconfig("server contains credentials, which belong under 'users'")
     with suppress(ValueError):
         url = URL(value if "://" in value else f"https://{value}")
         if url.scheme in ("http", "https") and re.fullmatch(r"([\w:-]{1,63}(\.|$))+", url.host or ""):
             return url.with_query(None).with_fragment(None)
-    raise _Unusable(f"server {value!r} is not an address such as https://HOST:6443")
+    raise _UnusableKubeconfig(f"server {value!r} is not an address such as https://HOST:6443")
 
 
 def _credential(fields: Fields, inline: str, file: str, folder: Path, parser: Callable[[bytes | str], T]) -> T | None:
@@ -231,18 +231,18 @@ def _credential(fields: Fields, inline: str, file: str, folder: Path, parser: Ca
     path = folder / _string(fields, file)
     try:
         if not value:
-            return parser(saved.read(path)) if fields.get(file) else None
+            return parser(text_files.read(path)) if fields.get(file) else None
         is_base64 = inline.endswith("-data") and "-----" not in value  # people also paste PEM there
-        return parser(saved.from_base64(value) if is_base64 else value)
-    except saved.Unreadable as error:
+        return parser(text_files.from_base64(value) if is_base64 else value)
+    except text_files.UnreadableContent as error:
         source = inline if value else f"{file} {path}"
-        raise _Unusable(f"{source} {error}") from None
+        raise _UnusableKubeconfig(f"{source} {error}") from None
     except OSError as error:
-        raise _Unusable(f"{file} {path} cannot be read ({error.strerror})") from None
+        raise _UnusableKubeconfig(f"{file} {path} cannot be read ({error.strerror})") from None
 
 
 def _authorization(user: Fields, folder: Path) -> str:
-    if token := _credential(user, "token", "tokenFile", folder, saved.token):
+    if token := _credential(user, "token", "tokenFile", folder, text_files.token):
         return f"Bearer {token.removeprefix('Bearer ')}"
     name, password = (_string(user, key).rstrip("\r\n") for key in ("username", "password"))
     return "Basic " + base64.b64encode(f"{name}:{password}".encode(errors="replace")).decode() if name else ""
@@ -251,7 +251,7 @@ def _authorization(user: Fields, folder: Path) -> str:
 def _impersonation(user: Fields) -> list[tuple[str, str]]:
     extra = user.get("as-user-extra") or {}
     if not isinstance(extra, dict):
-        raise _Unusable("as-user-extra is not a mapping")
+        raise _UnusableKubeconfig("as-user-extra is not a mapping")
     given = {"User": user.get("as"), "Uid": user.get("as-uid"), "Group": user.get("as-groups")}
     given |= {f"Extra-{quote(str(key), safe='', errors='replace')}": values for key, values in extra.items()}
     return [
@@ -265,7 +265,7 @@ def _impersonation(user: Fields) -> list[tuple[str, str]]:
 def _tls(cluster: Fields, user: Fields, folder: Path) -> tuple[ssl.SSLContext, str]:
     """Returns the TLS context, and a digest of its certificates by which a change is noticed."""
     authority, certificate, key = (
-        _credential(fields, f"{name}-data", name, folder, saved.pem)
+        _credential(fields, f"{name}-data", name, folder, text_files.pem)
         for fields, name in ((cluster, "certificate-authority"), (user, "client-certificate"), (user, "client-key"))
     )
     # Not `create_default_context`: from Python 3.13 on it refuses older authorities that kubectl accepts.
@@ -280,13 +280,13 @@ def _tls(cluster: Fields, user: Fields, folder: Path) -> tuple[ssl.SSLContext, s
         else:
             context.load_default_certs()
     except ssl.SSLError:
-        raise _Unusable("certificate-authority contains no certificate") from None
+        raise _UnusableKubeconfig("certificate-authority contains no certificate") from None
     if certificate:
         try:
             with nameless(certificate + (key or b"")) as file:
                 context.load_cert_chain(file)
         except ssl.SSLError:
-            raise _Unusable("client-certificate and client-key are not a valid key pair") from None
+            raise _UnusableKubeconfig("client-certificate and client-key are not a valid key pair") from None
     # The digest covers the system's authorities if they are used, so that a renewal notices their change too.
     made_from = (authority or context.get_ca_certs(binary_form=True), certificate, context.verify_mode)
     return context, hashlib.sha256(repr(made_from).encode()).hexdigest()
@@ -298,7 +298,7 @@ def _wants_cluster_info(fields: object) -> bool:
 
 def _cluster_info(cluster: Fields, folder: Path) -> Fields:
     """Describes the cluster for a login plugin. As in client-go, empty fields are left out, except for `config`."""
-    authority = _credential(cluster, "certificate-authority-data", "certificate-authority", folder, saved.pem)
+    authority = _credential(cluster, "certificate-authority-data", "certificate-authority", folder, text_files.pem)
     info = {
         "server": _string(cluster, "server").strip(),
         "tls-server-name": _string(cluster, "tls-server-name").strip(),
@@ -313,7 +313,7 @@ def _cluster_info(cluster: Fields, folder: Path) -> Fields:
 def _plugin_extension(cluster: Fields) -> object:
     extensions = cluster.get("extensions") or []
     if not isinstance(extensions, list) or not all(isinstance(each, dict) for each in extensions):
-        raise _Unusable("'extensions' is not a list of entries with 'name' and 'extension'")
+        raise _UnusableKubeconfig("'extensions' is not a list of entries with 'name' and 'extension'")
     return next((each.get("extension") for each in extensions if each.get("name") == _PLUGIN_EXTENSION), None)
 
 
@@ -327,4 +327,4 @@ async def _provided_token(user: Fields) -> str:
         return str(configuration.api_key["BearerToken"])
     except Exception as error:  # other texts may quote the provider's response
         cause = str(error) if isinstance(error, ConfigException | OSError) else "it returned no credentials"
-        raise _Unusable(f"authentication with auth-provider failed ({cause})") from None
+        raise _UnusableKubeconfig(f"authentication with auth-provider failed ({cause})") from None

@@ -41,7 +41,7 @@ async def has_outlived(cluster: Cluster, kind: Kind, namespace: str, name: str) 
     return await cluster.get(kind, namespace, name) is not None
 
 
-class Namespaces:
+class NamespaceUidCache:
     """Caches the uid of each order's namespace. An order never moves, so one read is enough."""
 
     def __init__(self) -> None:

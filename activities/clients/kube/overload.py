@@ -22,7 +22,7 @@ _LONGEST_SECONDS = 300.0
 _CACHE_NOT_READY = "storage is (re)initializing"
 
 
-class Pauses:
+class RetryAfterPauses:
     """The pauses that one API server has requested."""
 
     def __init__(self) -> None:

@@ -68,7 +68,7 @@ class _ExecCredential(_Model):
 
 
 @dataclass(repr=False)
-class Credentials:
+class PluginCredentials:
     """A plugin's result.
 
     user        the credentials as fields of a kubeconfig's user
@@ -84,15 +84,15 @@ class Credentials:
 
 
 @dataclass
-class _Shared:
+class _SharedLogin:
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
-    credentials: Credentials | None = None
+    credentials: PluginCredentials | None = None
 
 
-_shared: WeakKeyDictionary[asyncio.AbstractEventLoop, defaultdict[str, _Shared]] = WeakKeyDictionary()
+_shared: WeakKeyDictionary[asyncio.AbstractEventLoop, defaultdict[str, _SharedLogin]] = WeakKeyDictionary()
 
 
-async def log_in(fields: object, cluster: dict[str, Any] | None, folder: Path, *, person: bool) -> Credentials:
+async def log_in(fields: object, cluster: dict[str, Any] | None, folder: Path, *, person: bool) -> PluginCredentials:
     """Runs the plugin, unless its last credentials are still valid. Raises `PluginFailed`.
 
     fields   the user's `exec`
@@ -101,7 +101,7 @@ async def log_in(fields: object, cluster: dict[str, Any] | None, folder: Path, *
     """
     plugin = _parsed(fields, folder)
     key = json.dumps([plugin.model_dump(), cluster], default=str)
-    shared = _shared.setdefault(asyncio.get_running_loop(), defaultdict(_Shared))[key]
+    shared = _shared.setdefault(asyncio.get_running_loop(), defaultdict(_SharedLogin))[key]
     async with shared.lock:
         if shared.credentials is None or shared.credentials.expires_at <= time.time():
             try:
@@ -194,7 +194,7 @@ def _prompts(*, person: bool) -> Iterator[int | None]:
             os.close(terminal)
 
 
-def _credentials(plugin: _Exec, output: bytes) -> Credentials:
+def _credentials(plugin: _Exec, output: bytes) -> PluginCredentials:
     try:
         answer = _ExecCredential.model_validate_json(output)
     except ValidationError:
@@ -209,7 +209,7 @@ def _credentials(plugin: _Exec, output: bytes) -> Credentials:
         "client-certificate-data": status.client_certificate_data,
         "client-key-data": status.client_key_data,
     }
-    credentials = Credentials({key: value for key, value in returned.items() if value})
+    credentials = PluginCredentials({key: value for key, value in returned.items() if value})
     if not credentials.user:
         raise PluginFailed("it returned no credentials")
     # A past date means that the clocks differ. The server then decides, or every request would run the plugin.

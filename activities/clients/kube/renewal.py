@@ -28,7 +28,7 @@ Renew = Callable[[], Awaitable[Transport]]
 _log = logging.getLogger(__name__)
 
 
-class Cause(enum.Enum):
+class RenewalCause(enum.Enum):
     """Why a transport is replaced. The values are for the log."""
 
     REJECTED = "authentication failed"
@@ -36,7 +36,7 @@ class Cause(enum.Enum):
     UNTRUSTED = "the TLS handshake failed"
 
 
-class Renewal:
+class TransportRenewer:
     """Holds the current transport to one API server, and replaces it by calling `renew`, if that is given."""
 
     def __init__(self, transport: Transport, renew: Renew | None, where: str) -> None:
@@ -45,13 +45,13 @@ class Renewal:
         self._where = where
         self._former: list[Transport] = []
         self._running: asyncio.Task[None] | None = None
-        self._paused_until: dict[Cause, float] = {}
+        self._paused_until: dict[RenewalCause, float] = {}
 
     @property
     def is_running(self) -> bool:
         return self._running is not None and not self._running.done()
 
-    async def replace(self, failed: Transport, cause: Cause) -> bool:
+    async def replace(self, failed: Transport, cause: RenewalCause) -> bool:
         """Returns True once a newer transport has replaced `failed`, and False if that is not possible."""
         if self._renew is None:
             return False
@@ -67,9 +67,9 @@ class Renewal:
         """Records a response. If it shows that the last renewal has helped, the next renewal needs no pause."""
         if transport is not self.transport:
             return
-        self._paused_until.pop(Cause.UNTRUSTED, None)
+        self._paused_until.pop(RenewalCause.UNTRUSTED, None)
         if status != 401:
-            self._paused_until.pop(Cause.REJECTED, None)
+            self._paused_until.pop(RenewalCause.REJECTED, None)
 
     async def close(self) -> None:
         if self._running is not None and not self._running.done():
@@ -78,8 +78,8 @@ class Renewal:
         for transport in (*self._former, self.transport):
             await transport.close()
 
-    async def _run(self, renew: Renew, cause: Cause) -> None:
-        if cause is Cause.REJECTED and self.transport.plugin_credentials:
+    async def _run(self, renew: Renew, cause: RenewalCause) -> None:
+        if cause is RenewalCause.REJECTED and self.transport.plugin_credentials:
             self.transport.plugin_credentials.discard()
         try:
             renewed = await renew()

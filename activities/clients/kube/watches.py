@@ -41,12 +41,12 @@ class StartWatch(Protocol):
     ) -> AsyncGenerator[Event]: ...
 
 
-class Watches:
+class SharedWatches:
     """The shared watches on one cluster."""
 
     def __init__(self, watch: StartWatch) -> None:
         self._watch = watch
-        self._open: dict[_Shared, asyncio.Task[None]] = {}
+        self._open: dict[_SharedWatch, asyncio.Task[None]] = {}
 
     def subscribe(
         self, kind: Kind, namespace: str, since: str, listener: Callable[[Event], None]
@@ -56,7 +56,7 @@ class Watches:
         version = int(since)
         shared = next((each for each in self._open if each.place == place and each.since <= version), None)
         if shared is None:
-            shared = _Shared(place, version)
+            shared = _SharedWatch(place, version)
             # The watch outlives its first subscriber, so it must not inherit that step's trace or log context.
             self._open[shared] = asyncio.get_running_loop().create_task(self._follow(shared), context=Context())
         shared.add(version, listener)
@@ -81,7 +81,7 @@ class Watches:
             task.cancel()
         await asyncio.gather(*self._open.values(), return_exceptions=True)
 
-    async def _follow(self, shared: _Shared) -> None:
+    async def _follow(self, shared: _SharedWatch) -> None:
         """Runs a shared watch, and restarts it whenever it ends, for as long as it has listeners.
 
         It resumes at its last version. If the server no longer has that version, it begins with all existing objects.
@@ -103,7 +103,7 @@ class Watches:
             self._open.pop(shared, None)
 
 
-class _Shared:
+class _SharedWatch:
     """One open watch, with its listeners and a buffer of recent events for late subscribers.
 
     since  the buffer has all events after this version

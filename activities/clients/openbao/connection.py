@@ -23,14 +23,14 @@ import requests.adapters
 import urllib3
 from opentelemetry import trace
 
-from activities.clients import saved
+from activities.clients import text_files
 from activities.clients.errors import NoConnection, OpenBaoError
 from activities.clients.keyfile import nameless
 from activities.clients.metrics import openbao_request
 from activities.clients.openbao import database_errors
 from activities.clients.openbao.consistency import read_own_writes
 from activities.clients.spans import request_span
-from workflows.api.openbao import LOGIN_OPTIONS, ONBOARDING, Bao, creds_path
+from workflows.api.openbao import LOGIN_OPTIONS, ONBOARDING, OpenBaoAddress, creds_path
 
 ROLE = "c5c3-operator"
 _CONNECT_SECONDS = 5.0
@@ -87,7 +87,7 @@ Body = dict[str, Any]
 class OpenBaoConnection:
     """Sends requests to OpenBao with one token. Its methods block, and only one thread may use it at a time."""
 
-    def __init__(self, bao: Bao, context: ssl.SSLContext, jwt: str, seconds: float, until: float) -> None:
+    def __init__(self, bao: OpenBaoAddress, context: ssl.SSLContext, jwt: str, seconds: float, until: float) -> None:
         if not bao.server.startswith("https://"):
             raise OpenBaoError(f"OpenBao URL {bao.server!r} in the secret store must use https://", transient=False)
         self._session = _Session()
@@ -256,8 +256,8 @@ def tls(pair: Mapping[str, bytes]) -> ssl.SSLContext:
 
 def _pem(pair: Mapping[str, bytes], key: str) -> bytes:
     try:
-        return saved.pem(pair[key])
-    except saved.Unreadable as error:
+        return text_files.pem(pair[key])
+    except text_files.UnreadableContent as error:
         raise OpenBaoError(
             f"the client certificate for OpenBao cannot be used: {key} {error}", transient=False
         ) from None

@@ -14,9 +14,9 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
-from activities.clients import saved, slots
-from activities.clients.errors import OpenBaoError, UsersStay
-from workflows.api.openbao import ENGINE, TAKEN, Bao, creds_path
+from activities.clients import slots, text_files
+from activities.clients.errors import OpenBaoError, UsersNotRevoked
+from workflows.api.openbao import ENGINE, TAKEN, OpenBaoAddress, creds_path
 
 if TYPE_CHECKING:
     from activities.clients.openbao.connection import Body, OpenBaoConnection
@@ -40,7 +40,7 @@ class OpenBao:
 
     @asynccontextmanager
     async def session(
-        self, bao: Bao, pair: Mapping[str, bytes], until: float, seconds: float | None = None
+        self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float | None = None
     ) -> AsyncIterator[Session]:
         """Opens a logged-in session.
 
@@ -64,13 +64,13 @@ class OpenBao:
             finally:
                 await asyncio.shield(_in_thread(self._pool, connection.close))
 
-    def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float, seconds: float) -> OpenBaoConnection:
+    def _open(self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float) -> OpenBaoConnection:
         # hvac is slow to import.
         from activities.clients.openbao.connection import OpenBaoConnection, tls
 
         try:
-            jwt = saved.token(saved.read(self._token_file))
-        except (OSError, saved.Unreadable) as error:
+            jwt = text_files.token(text_files.read(self._token_file))
+        except (OSError, text_files.UnreadableContent) as error:
             cause = f"cannot be read: {error.strerror}" if isinstance(error, OSError) else error
             text = f"the ServiceAccount token {self._token_file} {cause}"
             if isinstance(error, FileNotFoundError):
@@ -123,7 +123,7 @@ class Session:
         except OpenBaoError as error:
             if error.status != 400:  # OpenBao answers 400 if it cannot drop a user on the database
                 raise
-            raise UsersStay(str(error), error.status, transient=True) from None
+            raise UsersNotRevoked(str(error), error.status, transient=True) from None
 
     async def delete_role(self, name: str) -> None:
         """Deletes the role if it exists."""

@@ -7,20 +7,23 @@ from collections.abc import Mapping
 from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import Cluster
 from workflows.api.kinds import SECRET_STORE, STORE_KINDS
-from workflows.api.openbao import Bao, Vault
+from workflows.api.openbao import OpenBaoAddress, VaultProvider
 
 
-class OtherProvider(OpenBaoError):
+class UnsupportedProvider(OpenBaoError):
     """The plane's store has no `vault` provider, so OpenBao's address is unknown."""
 
 
-async def bao_of(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao:
+async def bao_of(management: Cluster, ref: Mapping[str, str], namespace: str) -> OpenBaoAddress:
     """Returns OpenBao's address from the plane's store, or CobaltCore's default if the store is missing."""
-    return await stored_bao(management, ref, namespace) or Bao()
+    return await stored_bao(management, ref, namespace) or OpenBaoAddress()
 
 
-async def stored_bao(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao | None:
-    """Returns OpenBao's address from the plane's store, or None if the store is missing. Raises `OtherProvider`."""
+async def stored_bao(management: Cluster, ref: Mapping[str, str], namespace: str) -> OpenBaoAddress | None:
+    """Returns OpenBao's address from the plane's store, or None if the store is missing.
+
+    Raises `UnsupportedProvider`.
+    """
     kind = STORE_KINDS.get(ref["kind"])
     if kind is None:
         return None
@@ -30,9 +33,9 @@ async def stored_bao(management: Cluster, ref: Mapping[str, str], namespace: str
     provider = (raw.get("spec") or {}).get("provider") or {}
     if provider and "vault" not in provider:
         name = f"{namespace}/{ref['name']}" if kind is SECRET_STORE else ref["name"]
-        raise OtherProvider(
+        raise UnsupportedProvider(
             f"{ref['kind']} {name} has spec.provider.{min(provider)}, but database orders read OpenBao's address from"
             " spec.provider.vault: set spec.secretStoreRef of the ControlPlane to a store with that provider",
             transient=False,
         )
-    return Bao.of(Vault.model_validate(provider.get("vault") or {}))
+    return OpenBaoAddress.of(VaultProvider.model_validate(provider.get("vault") or {}))

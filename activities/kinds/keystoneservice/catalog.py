@@ -15,11 +15,11 @@ from workflows.api.kinds import KORC_ROLE_ASSIGNMENT, KORC_SERVICE
 from workflows.api.orders.keystoneservice import Catalog
 from workflows.keystone.services import same_type
 from workflows.keystone.services.catalog import describe_plain
-from workflows.keystoneservice import kind, manifests, unserved
+from workflows.keystoneservice import kind, manifests, unsupported
 from workflows.keystoneservice.catalog import decide_catalog, name_other_services
-from workflows.reconcile import unknown
+from workflows.reconcile import unmanaged_children
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen, child_of
+from workflows.reconcile.observed import Observed, child_of
 
 _TYPES = ServiceTypes()
 
@@ -38,7 +38,7 @@ async def provision_catalog(shared: StepContext) -> Decision:
             reading = await ctx.read(projection, CATALOG, [(entry.service, entry.probe)])
             await projection.expect_missing(*entry.read_by_name(projection.seen))
 
-        def decide(seen: Seen) -> Decision:
+        def decide(seen: Observed) -> Decision:
             former = ctx.former_identity(reading, seen)
             sweep = ctx.decide_sweep(CATALOG.children, former, seen)
             return decide_catalog(order, catalog, seen, sweep, former.description)
@@ -51,10 +51,14 @@ async def provision_catalog(shared: StepContext) -> Decision:
         on_regions = describe_plain(manifests.entry(order, catalog), projection.seen)
         decision = name_other_services(decision, await _other_services(ctx, catalog, projection.seen))
         # This check comes last, so that a failure still lets the step reconcile the catalog and release old claims.
-        if catalog.registered_limits and (refusal := unserved.check_limits(await _assignments(ctx))):
+        if catalog.registered_limits and (refusal := unsupported.check_limits(await _assignments(ctx))):
             return replace(decision, verdict=refusal)
-    on_unknown_children = unknown.describe(unknown.mentions(unserved.children(ctx.marks, projection.seen)))
-    return unknown.with_remarks(decision, unserved.describe_limits(catalog), on_unknown_children, on_regions)
+    on_unknown_children = unmanaged_children.describe(
+        unmanaged_children.mentions(unsupported.children(ctx.marks, projection.seen))
+    )
+    return unmanaged_children.with_remarks(
+        decision, unsupported.describe_limits(catalog), on_unknown_children, on_regions
+    )
 
 
 async def _assignments(ctx: ServiceContext) -> list[Child]:
@@ -65,7 +69,7 @@ async def _assignments(ctx: ServiceContext) -> list[Child]:
     return [child_of(KORC_ROLE_ASSIGNMENT, raw) for raw in listed["items"]]
 
 
-async def _other_services(ctx: ServiceContext, catalog: Catalog, seen: Seen) -> list[Child]:
+async def _other_services(ctx: ServiceContext, catalog: Catalog, seen: Observed) -> list[Child]:
     """Returns the K-ORC Services of other orders that have the same type, or an alias of it."""
     own = ctx.children.own(KORC_SERVICE, "service", seen)
     # The list is not part of the projection, because no write depends on the children of other orders.

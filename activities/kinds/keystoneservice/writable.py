@@ -8,10 +8,10 @@ from activities.kinds.keystoneservice.context import ServiceContext
 from workflows.delivery.secret import IF_DENIED
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.delivering.publish import IF_SOURCE_DENIED, is_consumer_foreign
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 
 
-async def check_next_password(ctx: ServiceContext, values: Values, seen: Seen) -> str:
+async def check_next_password(ctx: ServiceContext, values: Values, seen: Observed) -> str:
     """Tries both Secrets with a new password. `values` are those of the current one."""
     values = dry_run.with_next_password(values)
     source = with_values(ctx.order.source_metadata.onto(delivery.source_secret(ctx.order)), values)
@@ -19,7 +19,7 @@ async def check_next_password(ctx: ServiceContext, values: Values, seen: Seen) -
     return obstacle or await check_consumer(ctx, values, seen)
 
 
-async def check_consumer(ctx: ServiceContext, values: Values, seen: Seen) -> str:
+async def check_consumer(ctx: ServiceContext, values: Values, seen: Observed) -> str:
     """Tries the write that External Secrets makes to the consumer Secret. `values` are those of the source Secret."""
     delivered = {key: values[key] for key in delivery.delivered_keys(values)}
     secret = with_values(delivery.fetched_secret(ctx.order, seen), delivered)

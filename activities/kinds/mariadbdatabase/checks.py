@@ -17,7 +17,7 @@ from activities.projection.guard import WriteGuard
 from workflows.api.kinds import LEASE
 from workflows.mariadbdatabase import credential, manifests, schema, users
 from workflows.mariadbdatabase.credential import ServerReport
-from workflows.reconcile.observed import Seen, fingerprint
+from workflows.reconcile.observed import Observed, fingerprint
 from workflows.reconcile.times import rfc3339
 
 _log = logging.getLogger(__name__)
@@ -28,7 +28,7 @@ _SECONDS_FOR_CHECKS = 12.0
 """A step with less time than this skips the checks if it has to request a credential, or it might never get to that."""
 
 
-async def ask_server(ctx: DatabaseContext, seen: Seen, session: Session, user: bytes) -> ServerReport:
+async def ask_server(ctx: DatabaseContext, seen: Observed, session: Session, user: bytes) -> ServerReport:
     """Checks the delivered user and the schema. A check that fails reports no fault."""
     if ctx.inputs.order.paused or not user:
         return ServerReport()
@@ -74,7 +74,7 @@ def _is_short_of_time(ctx: DatabaseContext) -> bool:
     return ctx.guard is not None and ctx.guard.left < _SECONDS_FOR_CHECKS
 
 
-async def _has_lost_access(ctx: DatabaseContext, seen: Seen, session: Session, user: bytes) -> bool:
+async def _has_lost_access(ctx: DatabaseContext, seen: Observed, session: Session, user: bytes) -> bool:
     """True if the MariaDB reports that the delivered user has been dropped or locked, or has no grant."""
     # A new credential is not checked before its delivery is reported, so a wrong result cannot cause a fetch loop.
     if ctx.inputs.order.status.get("credentialsRefreshedAt") != credential.refresh_time(ctx.order, seen):

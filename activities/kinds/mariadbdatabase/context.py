@@ -14,9 +14,9 @@ from typing import Self, TypeVar
 
 from activities.clients.errors import ClusterError, NotServed, OpenBaoError
 from activities.clients.kube.cluster import Cluster, Object
-from activities.clients.kube.clusters import BadKubeconfig, Unregistered
+from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
 from activities.clients.openbao.sessions import Session
-from activities.clients.openbao.stores import OtherProvider, bao_of, stored_bao
+from activities.clients.openbao.stores import UnsupportedProvider, bao_of, stored_bao
 from activities.delivery.stores import store_fault
 from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
@@ -24,7 +24,7 @@ from activities.step.errors import is_last_attempt
 from activities.step.journal import Journal
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, LEASE, SECRET, VAULT_DYNAMIC_SECRET
-from workflows.api.openbao import CLIENT, CLIENT_KEYS, STORE_OPTIONS, Bao, Vault
+from workflows.api.openbao import CLIENT, CLIENT_KEYS, STORE_OPTIONS, OpenBaoAddress, VaultProvider
 from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import DatabaseOrder
@@ -66,7 +66,7 @@ class DatabaseContext(StepContext):
     journal  set by `resuming`, for work that may need several attempts
     """
 
-    bao: Bao = field(default_factory=Bao)
+    bao: OpenBaoAddress = field(default_factory=OpenBaoAddress)
     journal: Journal | None = None
 
     async def resuming(self, purpose: str) -> Self:
@@ -120,7 +120,7 @@ class DatabaseContext(StepContext):
         )
 
 
-async def find_openbao(ctx: DatabaseContext) -> Bao | None:
+async def find_openbao(ctx: DatabaseContext) -> OpenBaoAddress | None:
     """Returns the address of the OpenBao that has issued the order's credentials.
 
     The plane's store has it, or else the order's generator. Returns None if the order has no generator and the store
@@ -130,17 +130,17 @@ async def find_openbao(ctx: DatabaseContext) -> Bao | None:
     store_ref = _DEFAULT_STORE
     if ctx.inputs.plane is not None:
         store_ref = ctx.plane.store_ref
-        with suppress(OtherProvider):
+        with suppress(UnsupportedProvider):
             if bao := await stored_bao(ctx.management, store_ref, namespace):
                 return bao
 
     name = manifests.credentials_name(ctx.inputs.ref)
     generator = await ctx.read_once(ctx.management, VAULT_DYNAMIC_SECRET, namespace, name)
     if generator is not None:
-        return Bao.of(Vault.model_validate(generator["spec"]["provider"]))
+        return OpenBaoAddress.of(VaultProvider.model_validate(generator["spec"]["provider"]))
     try:
         return await bao_of(ctx.management, store_ref, namespace)
-    except OtherProvider:
+    except UnsupportedProvider:
         return None
 
 
@@ -151,7 +151,7 @@ async def naming_missing_store(ctx: DatabaseContext) -> AsyncIterator[None]:
         yield
     except OpenBaoError as error:
         namespace = ctx.plane.namespace
-        default_is_silent = not error.status and ctx.bao == Bao()
+        default_is_silent = not error.status and ctx.bao == OpenBaoAddress()
         if default_is_silent and not await stored_bao(ctx.management, ctx.plane.store_ref, namespace):
             advice = "create it"
             if ctx.plane.has_default_store:
@@ -197,7 +197,7 @@ async def keystone_cluster(ctx: DatabaseContext) -> Cluster:
     name = ctx.inputs.plane.keystone_cluster if ctx.inputs.plane else ""
     try:
         return await ctx.clusters.get(name)
-    except (Unregistered, BadKubeconfig) as error:
+    except (UnregisteredCluster, BadKubeconfig) as error:
         raise ClusterError(f"reaching Keystone's cluster {name}", 0, "Unregistered", str(error)) from None
 
 
@@ -250,7 +250,9 @@ def decoded(secret: Object | None) -> dict[str, bytes]:
     return {key: b64decode(value) for key, value in (data or {}).items()}
 
 
-def open_session(ctx: DatabaseContext, bao: Bao, client: dict[str, bytes]) -> AbstractAsyncContextManager[Session]:
+def open_session(
+    ctx: DatabaseContext, bao: OpenBaoAddress, client: dict[str, bytes]
+) -> AbstractAsyncContextManager[Session]:
     """Logs in to OpenBao. The session's requests end early enough for the step to report a timeout."""
     now = time.monotonic()
     if ctx.guard is not None and ctx.guard.extends_deadline:

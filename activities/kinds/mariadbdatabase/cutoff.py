@@ -15,14 +15,20 @@ from activities.kinds.mariadbdatabase.context import (
     open_session,
     read_client,
 )
-from activities.kinds.mariadbdatabase.revocation import End, confirm_end, confirm_servers, own_users, remove_role
-from activities.kinds.mariadbdatabase.servers import Servers
+from activities.kinds.mariadbdatabase.revocation import (
+    RevocationResult,
+    confirm_end,
+    confirm_servers,
+    own_users,
+    remove_role,
+)
+from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.lockout import Lockout
 from workflows.api.openbao import CLIENT
-from workflows.children.progress import Progress, done, impossible, nothing_to_do, of_removal, pending
+from workflows.children.progress import LockoutProgress, done, impossible, nothing_to_do, of_removal, pending
 from workflows.children.removal import decide_removal
 from workflows.mariadbdatabase import kind, manifests, removal, users
 
@@ -30,7 +36,7 @@ _WHAT = "database users"
 
 
 @implements(kind.DROP_USERS)
-async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
+async def drop_users(shared: StepContext, lockout: Lockout) -> LockoutProgress:
     """Drops or locks the order's SQL users for a lockout.
 
     `revoke --undo` finishes that work too. If OpenBao fails then, the undo reports that and does not wait.
@@ -49,7 +55,7 @@ async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
     return progress
 
 
-async def _drop_users(ctx: DatabaseContext) -> Progress:
+async def _drop_users(ctx: DatabaseContext) -> LockoutProgress:
     namespace = ctx.plane.namespace
     record = await unrevoked.read(ctx)
     async with ctx.projection_over({}, may_lack=(EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)) as projection:
@@ -66,10 +72,10 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
 
         schema_name = record.schema_name if record else await _declared_schema(ctx)
         own = await own_users(ctx, schema_name, ctx.plane.keystone_namespace)
-        servers = await Servers.read(ctx)
+        servers = await ReplicatedServers.read(ctx)
         async with open_session(ctx, bao, await read_client(ctx)) as session:
             end = await confirm_end(ctx, session, own)
-            if end is End.LOGINS_LEFT:
+            if end is RevocationResult.LOGINS_LEFT:
                 remedy = users.describe_lock(own.schema, own.delivered)
                 return impossible(
                     _WHAT, f"OpenBao has no lease for some of the database users, so it cannot revoke them. {remedy}."
@@ -82,7 +88,9 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
     return of_removal(_WHAT, removing, remark)
 
 
-def _without_openbao(namespace: str, record: unrevoked.Unrevoked | None, *, has_children: bool) -> Progress:
+def _without_openbao(
+    namespace: str, record: unrevoked.UnrevokedUsersRecord | None, *, has_children: bool
+) -> LockoutProgress:
     """Reports on the order's users while the plane has no login for OpenBao."""
     cause = f"OpenBao cannot be reached without the ControlPlane's secret store and Secret {namespace}/{CLIENT}."
     if has_children:

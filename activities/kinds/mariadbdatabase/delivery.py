@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
-from activities.clients.kube.clusters import BadKubeconfig, Unregistered
+from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
 from activities.kinds.mariadbdatabase.context import DatabaseContext, cluster_unavailable, decoded
 from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
@@ -20,9 +20,9 @@ from workflows.api.child import Child
 from workflows.api.kinds import EXTERNAL_SECRET, MARIADB, SECRET
 from workflows.delivery.address import Address
 from workflows.mariadbdatabase import delivery, kind, manifests, reasons
-from workflows.mariadbdatabase.delivery import Content
+from workflows.mariadbdatabase.delivery import SecretContent
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Key, child_of, fingerprint, mention
+from workflows.reconcile.observed import ObjectKey, child_of, fingerprint, mention
 
 _log = logging.getLogger(__name__)
 
@@ -39,7 +39,7 @@ async def deliver_database(shared: StepContext) -> Decision:
         if to is None:
             return delivery.no_address(ctx.order)
         ca = await _read_ca(ctx)
-    except (Unregistered, BadKubeconfig) as error:
+    except (UnregisteredCluster, BadKubeconfig) as error:
         return cluster_unavailable(reasons.DELIVERY_READY, ctx.plane, error)
 
     name = manifests.credentials_name(ctx.inputs.ref)
@@ -49,10 +49,10 @@ async def deliver_database(shared: StepContext) -> Decision:
     )
     values = _values(ctx, to, decoded(credential), ca)
     fingerprints = {key: fingerprint(value) for key, value in values.items()}
-    return await _deliver(ctx, Content(to, fingerprints, _refresh_time(external_secret)), values)
+    return await _deliver(ctx, SecretContent(to, fingerprints, _refresh_time(external_secret)), values)
 
 
-async def _deliver(ctx: DatabaseContext, content: Content, values: dict[str, bytes]) -> Decision:
+async def _deliver(ctx: DatabaseContext, content: SecretContent, values: dict[str, bytes]) -> Decision:
     order = ctx.order
     secret = manifests.delivered(order)
 
@@ -98,7 +98,7 @@ async def _read_server(ctx: DatabaseContext) -> Child | None:
         return None
     server = manifests.mariadb(ctx.order)
     keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
-    raw = await ctx.read_once(keystone, *Key.of(server))
+    raw = await ctx.read_once(keystone, *ObjectKey.of(server))
     if raw is None:
         raise ClusterError(f"reading {mention(server)}", 404, "NotFound", "so its address is unknown")
     return child_of(MARIADB, raw)

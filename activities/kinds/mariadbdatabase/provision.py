@@ -15,7 +15,7 @@ from functools import partial
 
 from activities.clients.errors import ClusterError, OpenBaoError
 from activities.clients.kube.cluster import Cluster
-from activities.clients.kube.clusters import BadKubeconfig, Unregistered
+from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
 from activities.clients.openbao.sessions import Session
 from activities.clients.openbao.stores import bao_of
 from activities.kinds.mariadbdatabase import checks
@@ -30,14 +30,20 @@ from activities.kinds.mariadbdatabase.context import (
     reissuing_untrusted_certificate,
 )
 from activities.kinds.mariadbdatabase.delivery import deliver_database
-from activities.kinds.mariadbdatabase.revocation import End, close_and_revoke, confirm_end, confirm_servers, own_users
-from activities.kinds.mariadbdatabase.servers import Servers
+from activities.kinds.mariadbdatabase.revocation import (
+    RevocationResult,
+    close_and_revoke,
+    confirm_end,
+    confirm_servers,
+    own_users,
+)
+from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.errors import with_status
 from activities.step.functions import implements
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, MARIADB, SECRET
-from workflows.api.openbao import CLIENT, Bao
+from workflows.api.openbao import CLIENT, OpenBaoAddress
 from workflows.delivery import database_engine
 from workflows.delivery.database_engine import Role
 from workflows.mariadbdatabase import credential, kind, manifests, provision, reasons, removal, schema, users
@@ -45,7 +51,7 @@ from workflows.mariadbdatabase.credential import ServerReport
 from workflows.mariadbdatabase.manifests import SCHEMA_HASH
 from workflows.reconcile.conditions import is_reported_true
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Key, Seen
+from workflows.reconcile.observed import ObjectKey, Observed
 
 _log = logging.getLogger(__name__)
 
@@ -61,7 +67,7 @@ class _Inputs:
     user    the name of the SQL user that External Secrets has fetched last; empty before the first fetch
     """
 
-    bao: Bao
+    bao: OpenBaoAddress
     client: dict[str, bytes] = field(repr=False)
     user: bytes
 
@@ -75,7 +81,7 @@ async def provision_database(shared: StepContext) -> Decision:
         ctx.forget_reads()  # the delivery may have waited for External Secrets
     try:
         keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
-    except (Unregistered, BadKubeconfig) as error:
+    except (UnregisteredCluster, BadKubeconfig) as error:
         return cluster_unavailable(reasons.DATABASE_READY, ctx.plane, error)
     async with ctx.projection_over({MARIADB: keystone, DATABASE: keystone}) as projection:
         await _read_server(ctx, projection, keystone)
@@ -115,7 +121,7 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
 
     if must_revoke:
         ctx = await ctx.resuming(f"revocation up to {order.revokes}")
-    elif ctx.guard is not None and order.new and (await Servers.read(ctx)).are_several:
+    elif ctx.guard is not None and order.new and (await ReplicatedServers.read(ctx)).are_several:
         ctx = await ctx.resuming("creation")
     async with _session(ctx, inputs.client) as session:
         stored_role = await session.read_role(order.role_name)
@@ -158,7 +164,7 @@ async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: C
     # The worker has no right to get a Database. A list by name costs the same.
     own, server = await asyncio.gather(
         keystone.list(DATABASE, namespace, name=name),
-        ctx.read_once(keystone, *Key.of(manifests.mariadb(ctx.order))),
+        ctx.read_once(keystone, *ObjectKey.of(manifests.mariadb(ctx.order))),
     )
     projection.take(MARIADB, server)
     for raw in own["items"]:
@@ -217,7 +223,7 @@ async def _session(ctx: DatabaseContext, client: dict[str, bytes]) -> AsyncItera
         yield session
 
 
-async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session, *, has_role: bool) -> Decision | None:
+async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, *, has_role: bool) -> Decision | None:
     """Creates the schema with the order's key as its comment. Returns a refusal if a foreign schema has the name.
 
     This comes before the Database is created, because mariadb-operator would adopt any schema.
@@ -250,7 +256,7 @@ async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session, *, h
 
     namespace = ctx.plane.keystone_namespace
     if order.new:
-        servers = await Servers.read(ctx)
+        servers = await ReplicatedServers.read(ctx)
         await servers.close_leftovers(session, order.schema_name, namespace)
     await ctx.guard.check()
     create = schema.create_script(order.schema_name, key, namespace, is_new=order.new)
@@ -312,10 +318,10 @@ async def _revoke_all(ctx: DatabaseContext, session: Session) -> str:
     connections may stay.
     """
     own = await own_users(ctx, ctx.schema_name, ctx.plane.keystone_namespace)
-    servers = await Servers.read(ctx)
+    servers = await ReplicatedServers.read(ctx)
     await close_and_revoke(ctx, session, own, servers)
     end = await confirm_end(ctx, session, own)
-    if end is End.LOGINS_LEFT:
+    if end is RevocationResult.LOGINS_LEFT:
         await ctx.discard_journal()  # the next attempt has to check again
         remedy = users.describe_lock(own.schema, own.delivered)
         text = f"a database user still has access, because OpenBao has no lease for it. {remedy}"
@@ -325,7 +331,7 @@ async def _revoke_all(ctx: DatabaseContext, session: Session) -> str:
     return remark
 
 
-def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Seen) -> None:
+def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Observed) -> None:
     """Logs the schema's owner for the platform team. The condition must not name it, because it is another tenant."""
     if ctx.guard is not None and decision.verdict.reason == reasons.COLLISION:
         owner = provision.taken_by(ctx.order, seen) or "the server"

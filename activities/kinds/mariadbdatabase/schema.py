@@ -17,21 +17,21 @@ from activities.kinds.mariadbdatabase.context import (
     recorded_mariadb_name,
 )
 from activities.kinds.mariadbdatabase.revocation import refuses_statements
-from activities.kinds.mariadbdatabase.servers import Servers
+from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection import claims
 from activities.projection.guard import WriteGuard
 from workflows.api.kinds import MARIADB
-from workflows.api.openbao import Bao
+from workflows.api.openbao import OpenBaoAddress
 from workflows.delivery.database_engine import Role
 from workflows.mariadbdatabase import manifests, removal, schema
-from workflows.mariadbdatabase.removal import Fate
-from workflows.reconcile.observed import Seen
+from workflows.mariadbdatabase.removal import SchemaDisposition
+from workflows.reconcile.observed import Observed
 
 _log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, kw_only=True)
-class LeavingSchema:
+class SchemaRemoval:
     """The location of a deleted order's schema, and whether to drop it (`fate`).
 
     cluster, namespace, mariadb  locate the MariaDB that has it
@@ -46,11 +46,11 @@ class LeavingSchema:
     claim_name: str
     key: str
     had_database: bool
-    fate: Fate
-    servers: Servers
+    fate: SchemaDisposition
+    servers: ReplicatedServers
 
 
-async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Seen) -> LeavingSchema | None:
+async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Observed) -> SchemaRemoval | None:
     """Locates the order's schema, and decides whether to drop it. None if ControlPlane and Database are both gone."""
     order = ctx.inputs.order
     if ctx.inputs.plane is not None:
@@ -70,7 +70,7 @@ async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Seen) -> Lea
         had_database = True
 
     claim = await read_claim(ctx, claim_name)
-    return LeavingSchema(
+    return SchemaRemoval(
         cluster=cluster,
         namespace=namespace,
         mariadb=mariadb,
@@ -78,30 +78,30 @@ async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Seen) -> Lea
         key=claim.key if claim else "",
         had_database=had_database,
         fate=removal.decide_fate(ctx.inputs.ref, order, claim),
-        servers=await Servers.read(ctx),
+        servers=await ReplicatedServers.read(ctx),
     )
 
 
-async def drop_schema(ctx: DatabaseContext, bao: Bao | None, leaving: LeavingSchema) -> Fate:
+async def drop_schema(ctx: DatabaseContext, bao: OpenBaoAddress | None, leaving: SchemaRemoval) -> SchemaDisposition:
     """Drops the schema if the server confirms that it is the order's own. Returns `KEPT` or `RELEASED`.
 
     bao  None if the order's users could not be revoked
     """
     server = await leaving.cluster.get(MARIADB, leaving.namespace, leaving.mariadb)
     if server is None or server["metadata"].get("deletionTimestamp"):
-        return Fate.RELEASED  # the schema goes with its server
+        return SchemaDisposition.RELEASED  # the schema goes with its server
     if bao is None:
         _log.warning("schema not dropped because its owner cannot be checked without OpenBao", extra=_details(ctx))
-        return Fate.KEPT
+        return SchemaDisposition.KEPT
     client = await read_client(ctx)
     async with open_session(ctx, bao, client) as session:
         return await _drop(ctx, session, leaving)
 
 
-async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) -> Fate:
+async def _drop(ctx: DatabaseContext, session: Session, leaving: SchemaRemoval) -> SchemaDisposition:
     name = ctx.schema_name
     role_name = manifests.claiming_role_name(ctx.inputs.ref, ctx.inputs.order.plane_namespace)
-    with_data = leaving.fate is Fate.DROP
+    with_data = leaving.fate is SchemaDisposition.DROP
 
     async def run(operation: str, role: Role) -> bool:
         return await ctx.once(operation, partial(session.run, role_name, role))
@@ -113,13 +113,13 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
             raise
         # The connection to this MariaDB allows no OpenBao roles of orders, so the schema was never created either.
         _log.info("nothing to drop, because the order never created a schema: %s", error, extra=_details(ctx))
-        return Fate.KEPT
+        return SchemaDisposition.KEPT
 
     # The drop fails in the same way for a foreign schema and for one with tables. Only the latter stays claimed.
     if not dropped and not with_data:
         is_ours = await run("check the owner", schema.check_not_foreign_script(name, leaving.key, leaving.namespace))
         if is_ours:
-            return Fate.KEPT  # it was not dropped because it has tables
+            return SchemaDisposition.KEPT  # it was not dropped because it has tables
     if not dropped and with_data and leaving.had_database:
         # After a manual drop, mariadb-operator creates the schema again, without the order's key as its comment.
         dropped = await run("drop if empty", schema.drop_recreated_script(name, leaving.namespace))
@@ -131,10 +131,10 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
         _log.warning("schema not dropped because its ownership comment is missing", extra=_details(ctx))
     else:
         _log.info("schema not dropped because it is not owned by this order", extra=_details(ctx))
-    return Fate.RELEASED
+    return SchemaDisposition.RELEASED
 
 
-async def free_name(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) -> None:
+async def free_name(ctx: DatabaseContext, session: Session, leaving: SchemaRemoval) -> None:
     """Drops the locked users of a schema that is gone, and stops an event that has started just before the drop.
 
     A rejected statement does not block the deletion, because the same cleanup runs before the next schema of this name
@@ -149,7 +149,7 @@ async def free_name(ctx: DatabaseContext, session: Session, leaving: LeavingSche
             raise
 
 
-async def settle_claim(ctx: DatabaseContext, guard: WriteGuard, claim_name: str, fate: Fate) -> None:
+async def settle_claim(ctx: DatabaseContext, guard: WriteGuard, claim_name: str, fate: SchemaDisposition) -> None:
     """Deletes the order's claims. If `fate` is `KEPT`, the schema's claim stays, so a re-created order gets it back.
 
     Claims are deleted by the order's labels, so those labels are first removed from the claim that stays.
@@ -158,7 +158,7 @@ async def settle_claim(ctx: DatabaseContext, guard: WriteGuard, claim_name: str,
     namespace = ctx.inputs.order.plane_namespace
     order_id = ctx.inputs.ref.workflow_id
     labels = ctx.marks.labels
-    if fate is Fate.KEPT:
+    if fate is SchemaDisposition.KEPT:
         # An order that was taken over from CobaltCore has no claim yet.
         if await claims.claim(ctx.management, namespace, claim_name, order_id, labels) == order_id:
             await claims.relabel(ctx.management, namespace, claim_name, dict.fromkeys(labels))

@@ -20,7 +20,7 @@ _MISSING_SINCE = "c5c3.io/certificate-missing-since"
 
 
 @dataclass(frozen=True)
-class Unrevoked:
+class UnrevokedUsersRecord:
     """The content of the Lease. `missing_since` is None if the client certificate has been seen again."""
 
     uid: str
@@ -28,16 +28,16 @@ class Unrevoked:
     missing_since: datetime | None
 
 
-async def read(ctx: DatabaseContext) -> Unrevoked | None:
+async def read(ctx: DatabaseContext) -> UnrevokedUsersRecord | None:
     lease = await ctx.management.get(LEASE, *_place(ctx))
     if lease is None:
         return None
     annotations = lease["metadata"].get("annotations") or {}
     since = parsed(annotations.get(_MISSING_SINCE, ""))
-    return Unrevoked(lease["metadata"]["uid"], annotations.get(_SCHEMA, ""), since)
+    return UnrevokedUsersRecord(lease["metadata"]["uid"], annotations.get(_SCHEMA, ""), since)
 
 
-async def start_wait(ctx: DatabaseContext, guard: WriteGuard, record: Unrevoked | None) -> datetime:
+async def start_wait(ctx: DatabaseContext, guard: WriteGuard, record: UnrevokedUsersRecord | None) -> datetime:
     """Records that the client certificate is missing, and returns since when."""
     if record is not None and record.missing_since is not None:
         return record.missing_since
@@ -53,19 +53,19 @@ async def start_wait(ctx: DatabaseContext, guard: WriteGuard, record: Unrevoked 
     return now
 
 
-async def end_wait(ctx: DatabaseContext, guard: WriteGuard, record: Unrevoked) -> None:
+async def end_wait(ctx: DatabaseContext, guard: WriteGuard, record: UnrevokedUsersRecord) -> None:
     """Records that the client certificate is back, so that its next absence gets the whole wait again."""
     if record.missing_since is not None:
         await guard.check()
         await _annotate(ctx, record, {_MISSING_SINCE: ""})
 
 
-async def delete(ctx: DatabaseContext, guard: WriteGuard, record: Unrevoked) -> None:
+async def delete(ctx: DatabaseContext, guard: WriteGuard, record: UnrevokedUsersRecord) -> None:
     await guard.check()
     await ctx.management.delete(LEASE, *_place(ctx), record.uid)
 
 
-async def _annotate(ctx: DatabaseContext, record: Unrevoked, annotations: dict[str, str]) -> None:
+async def _annotate(ctx: DatabaseContext, record: UnrevokedUsersRecord, annotations: dict[str, str]) -> None:
     await ctx.management.patch(LEASE, *_place(ctx), {"metadata": {"uid": record.uid, "annotations": annotations}})
 
 

@@ -14,12 +14,12 @@ from activities.kinds.rabbitmqvhost.certificate import Certificate, certificate_
 from activities.step.context import StepContext
 from workflows.api.kinds import BROKER_USER, RABBITMQ_CLUSTER, SECRET
 from workflows.rabbitmqvhost import cluster, reasons
-from workflows.rabbitmqvhost.bus import Answers, LoginResult, LoginState
-from workflows.rabbitmqvhost.cluster import MANAGEMENT_URL, Bus
+from workflows.rabbitmqvhost.bus import BrokerReport, LoginResult, LoginState
+from workflows.rabbitmqvhost.cluster import MANAGEMENT_URL, BrokerCluster
 from workflows.rabbitmqvhost.delivery import CA
 from workflows.rabbitmqvhost.topology import PASSWORD, RIGHTS, USER, Topology
 from workflows.reconcile.concurrency import side_by_side
-from workflows.reconcile.observed import Seen, child_of
+from workflows.reconcile.observed import Observed, child_of
 
 _MOST_SKIPPED = 20
 """How many generations may be skipped because foreign users have their names."""
@@ -46,17 +46,17 @@ class Broker:
     missing_secret  a sentence if the Secret with the broker's CA is missing, as during a renewal; otherwise empty
     """
 
-    bus: Bus
+    bus: BrokerCluster
     certificate: Certificate
     admin: tuple[str, str] = field(repr=False)
     missing_secret: str = ""
 
-    def api(self) -> AbstractAsyncContextManager[rabbitmq.Management]:
+    def api(self) -> AbstractAsyncContextManager[rabbitmq.ManagementClient]:
         """Opens a session of the administrator with the management API."""
         # The broker's own certificate is trusted too, because its CA may be unknown.
         trusted = f"{self.certificate.authority}\n{self.certificate.chain}".strip()
         has_own_url = self.bus.cluster.metadata.annotations.get(MANAGEMENT_URL)
-        trust = rabbitmq.Trust(trusted, "" if has_own_url else self.bus.server_name)
+        trust = rabbitmq.TlsVerification(trusted, "" if has_own_url else self.bus.server_name)
         return rabbitmq.management(self.bus.management_url, *self.admin, trust)
 
     def unsupported(self, *, tls: bool) -> str:
@@ -68,8 +68,10 @@ class Broker:
             return self._demands_certificate()
         return ""
 
-    async def ask(self, topology: Topology, seen: Seen, wanted: Callable[[Answers], int] | None = None) -> Answers:
-        """Asks the management API about the vhost and its users. A failure is returned in `Answers.error`.
+    async def ask(
+        self, topology: Topology, seen: Observed, wanted: Callable[[BrokerReport], int] | None = None
+    ) -> BrokerReport:
+        """Asks the management API about the vhost and its users. A failure is returned in `BrokerReport.error`.
 
         wanted  returns the generation that is to be made. Its user name is looked up too, because it may be taken
         """
@@ -79,16 +81,16 @@ class Broker:
                 if wanted is None:
                     return answers
                 return await _with_foreign_users(api, topology, seen, answers, wanted)
-        except rabbitmq.Unverified as error:
-            return Answers(error=self._unverified(f"the management API of {self.bus}", error))
-        except rabbitmq.DemandsCertificate:
-            return Answers(
+        except rabbitmq.CertificateNotVerified as error:
+            return BrokerReport(error=self._unverified(f"the management API of {self.bus}", error))
+        except rabbitmq.ClientCertificateRequired:
+            return BrokerReport(
                 error=f"The management API of {self.bus} requires a client certificate, which is not supported. Set"
                 " management.ssl.fail_if_no_peer_cert = false in its additionalConfig, or set a different address"
                 f" in the annotation {MANAGEMENT_URL}."
             )
-        except rabbitmq.NoAnswer as error:
-            return Answers(error=f"Cannot query the management API of {self.bus}: {error}.")
+        except rabbitmq.BrokerUnreachable as error:
+            return BrokerReport(error=f"Cannot query the management API of {self.bus}: {error}.")
 
     async def logins(
         self, ctx: StepContext, topology: Topology, numbers: Collection[int], *, tls: bool
@@ -111,23 +113,23 @@ class Broker:
         if tls and self.bus.has_tls:  # otherwise a proxy at the published endpoint terminates TLS
             # The delivery checks the delivered host against the certificate's names.
             to = self.bus.tls_address
-            trust = rabbitmq.Trust(self.certificate.authority, self.bus.server_name)
+            trust = rabbitmq.TlsVerification(self.certificate.authority, self.bus.server_name)
         try:
             await rabbitmq.log_in(to, topology.vhost_name, topology.user_name(number), password, trust)
-        except rabbitmq.Unverified as error:
+        except rabbitmq.CertificateNotVerified as error:
             return LoginResult(LoginState.UNKNOWN, self._unverified(str(self.bus), error))
-        except rabbitmq.DemandsCertificate:
+        except rabbitmq.ClientCertificateRequired:
             return LoginResult(LoginState.UNSUPPORTED, self._demands_certificate())
-        except rabbitmq.TakesNoPassword:
+        except rabbitmq.PasswordLoginUnsupported:
             return LoginResult(
                 LoginState.UNSUPPORTED,
                 f"{self.bus} does not accept password authentication. {_ONLY_PASSWORD} Add PLAIN to auth_mechanisms.",
             )
-        except rabbitmq.NoAnswer as error:
+        except rabbitmq.BrokerUnreachable as error:
             return LoginResult(
                 LoginState.UNKNOWN, f"{self.bus} did not respond to an authentication attempt at {to}: {error}"
             )
-        except rabbitmq.Refused as error:
+        except rabbitmq.BrokerLoginRejected as error:
             return LoginResult(_classify(error), str(error))
         return LoginResult(LoginState.OPEN)
 
@@ -137,7 +139,7 @@ class Broker:
             remedy += ", or publish the non-TLS port"
         return f"{self.bus} requires a client certificate. {_ONLY_PASSWORD} {remedy}."
 
-    def _unverified(self, server: str, error: rabbitmq.Unverified) -> str:
+    def _unverified(self, server: str, error: rabbitmq.CertificateNotVerified) -> str:
         if self.missing_secret:
             remedy = self.missing_secret
         elif self.bus.certificate_secret:
@@ -151,7 +153,7 @@ class Broker:
         return f"The certificate of {server} cannot be verified: {error}. {remedy}"
 
 
-def _classify(refusal: rabbitmq.Refused) -> LoginState:
+def _classify(refusal: rabbitmq.BrokerLoginRejected) -> LoginState:
     if refusal.code == 403:
         return LoginState.NO_USER
     # All other rejections have the code 530, and differ only in their text.
@@ -166,13 +168,13 @@ def _classify(refusal: rabbitmq.Refused) -> LoginState:
     return LoginState.NO_PERMISSION
 
 
-async def _vhost_and_users(api: rabbitmq.Management, topology: Topology, seen: Seen) -> Answers:
+async def _vhost_and_users(api: rabbitmq.ManagementClient, topology: Topology, seen: Observed) -> BrokerReport:
     vhost, permissions = await side_by_side(
         api.get("vhosts", topology.vhost_name, columns="tags,metadata,protected_from_deletion"),
         api.get("vhosts", topology.vhost_name, "permissions", columns="user,configure,write,read"),
     )
     if vhost is None:
-        return Answers()
+        return BrokerReport()
 
     by_generation = {topology.generation_of(permission["user"]): permission for permission in permissions or ()}
     by_generation.pop(0, None)  # ignore users whose names do not belong to this order
@@ -193,7 +195,7 @@ async def _vhost_and_users(api: rabbitmq.Management, topology: Topology, seen: S
             connected.add(number)
 
     protected = vhost.get("protected_from_deletion") or (vhost.get("metadata") or {}).get("protected_from_deletion")
-    return Answers(
+    return BrokerReport(
         tags=frozenset(vhost.get("tags") or ()),
         protected=bool(protected),
         permitted=frozenset(permitted),
@@ -203,20 +205,24 @@ async def _vhost_and_users(api: rabbitmq.Management, topology: Topology, seen: S
     )
 
 
-async def _uses_other_vhosts(api: rabbitmq.Management, user: str, vhost: str) -> bool:
+async def _uses_other_vhosts(api: rabbitmq.ManagementClient, user: str, vhost: str) -> bool:
     """True if the user has a permission in another vhost, which no user of an order has."""
     permissions = await api.get("users", user, "permissions", columns="vhost")
     return any(permission["vhost"] != vhost for permission in permissions or ())
 
 
 async def _with_foreign_users(
-    api: rabbitmq.Management, topology: Topology, seen: Seen, answers: Answers, wanted: Callable[[Answers], int]
-) -> Answers:
+    api: rabbitmq.ManagementClient,
+    topology: Topology,
+    seen: Observed,
+    answers: BrokerReport,
+    wanted: Callable[[BrokerReport], int],
+) -> BrokerReport:
     """Looks up the user name of the wanted generation, and those after it, until one is free or has a child."""
     checked = set(topology.children.generations(BROKER_USER, USER, seen))
     while (number := wanted(answers)) not in checked:
         if len(checked) > _MOST_SKIPPED + len(seen.children):
-            raise rabbitmq.NoAnswer(
+            raise rabbitmq.BrokerUnreachable(
                 f"too many user names, such as {topology.user_name(number)!r}, are taken by users not owned by this"
                 " order"
             )
@@ -252,7 +258,9 @@ async def find(management: Cluster, namespace: str, name: str) -> Broker:
         raise NoBroker(f"Secret {namespace}/{admin_name} of {named} is missing, or lacks username or password.")
 
     certificate = certificate_in(secrets.get(own_name), secrets.get(clients_name))
-    bus = Bus(live, cluster.service_of(live, text_of(admin, "host"), text_of(admin, "port")), certificate.names)
+    bus = BrokerCluster(
+        live, cluster.service_of(live, text_of(admin, "host"), text_of(admin, "port")), certificate.names
+    )
     # A missing TLS Secret does not raise, because connections without TLS still work. `missing_secret` reports it.
     needed = [own_name]
     if not certificate.authority:

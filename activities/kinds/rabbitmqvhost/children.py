@@ -11,25 +11,25 @@ from activities.clients import rabbitmq
 from activities.clients.kube.cluster import Object
 from activities.delivery import passwords
 from activities.delivery.backup import with_values
-from activities.projection.projection import Decided, Projection
+from activities.projection.projection import DecisionWithWrites, Projection
 from activities.step.context import StepContext
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, SECRET
 from workflows.api.meta import Meta
 from workflows.children.manifests import Manifests, generation
 from workflows.rabbitmqvhost import bus
-from workflows.rabbitmqvhost.bus import Answers
+from workflows.rabbitmqvhost.bus import BrokerReport
 from workflows.rabbitmqvhost.topology import KINDS, Topology, cluster_of
-from workflows.reconcile.observed import Key, Seen
+from workflows.reconcile.observed import ObjectKey, Observed
 
-D = TypeVar("D", bound=Decided)
+D = TypeVar("D", bound=DecisionWithWrites)
 
 _MOST_ROUNDS = 8
 _PAUSE_SECONDS = 0.4
 """The operator reports nothing when it has declared a child again, so the next login follows after a pause."""
 
 
-class _AnswersOutdated(Exception):
+class _BrokerReportOutdated(Exception):
     """A User or the Vhost has gone since the broker was asked."""
 
 
@@ -52,8 +52,8 @@ async def read(ctx: StepContext, projection: Projection) -> Topology:
 async def converge(
     ctx: StepContext,
     projection: Projection,
-    ask: Callable[[], Awaitable[Answers]],
-    decide: Callable[[Answers, Seen], D],
+    ask: Callable[[], Awaitable[BrokerReport]],
+    decide: Callable[[BrokerReport, Observed], D],
 ) -> D:
     """Asks the broker, decides and writes, and repeats that while the children change."""
     changed = False
@@ -62,7 +62,7 @@ async def converge(
         answers = await ask()
         try:
             decision = await _drive(projection, set(before), partial(decide, answers))
-        except _AnswersOutdated:
+        except _BrokerReportOutdated:
             continue
 
         # The round before has requested a repair that the broker does not show yet, so it gets one more round.
@@ -76,13 +76,13 @@ async def converge(
     return decide(await ask(), projection.seen)
 
 
-async def _drive(projection: Projection, known: set[Key], decide: Callable[[Seen], D]) -> D:
+async def _drive(projection: Projection, known: set[ObjectKey], decide: Callable[[Observed], D]) -> D:
     """Drives the decision until a User or the Vhost disappears. `known` are the children when the broker was asked."""
 
-    def decide_unless_outdated(seen: Seen) -> D:
+    def decide_unless_outdated(seen: Observed) -> D:
         # With the old answers, a user that has just been deleted would look like a stray, and be created again.
         if any(key.kind in (BROKER_USER, BROKER_VHOST) for key in known - seen.children.keys()):
-            raise _AnswersOutdated
+            raise _BrokerReportOutdated
         known.update(seen.children)
         return decide(seen)
 

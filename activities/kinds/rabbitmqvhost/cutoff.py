@@ -9,21 +9,21 @@ from activities.step.functions import implements
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import revoking_all
-from workflows.children.progress import Progress, nothing_to_do, of_removal
+from workflows.children.progress import LockoutProgress, nothing_to_do, of_removal
 from workflows.rabbitmqvhost import kind
 from workflows.rabbitmqvhost.topology import USER
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 
 
 @implements(kind.CUT_OFF_USERS)
-async def cut_off_users(ctx: StepContext, lockout: Lockout) -> Progress:
+async def cut_off_users(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
     """Records on the Vhost that all generations are revoked, and removes their users from the broker."""
     if lockout.undo:
         return nothing_to_do()  # the order finishes the removal by itself, because the Vhost has the request
 
-    def record_request(seen: Seen) -> Progress:
+    def record_request(seen: Observed) -> LockoutProgress:
         vhost = ctx.children.own(BROKER_VHOST, "vhost", seen)
-        return Progress(writes=revoking_all(vhost, ctx.children.generations(BROKER_USER, USER, seen)))
+        return LockoutProgress(writes=revoking_all(vhost, ctx.children.generations(BROKER_USER, USER, seen)))
 
     async with await children.projection_of(ctx) as projection:
         topology = await children.read(ctx, projection)

@@ -14,16 +14,16 @@ from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.orders.rabbitmqvhost import RabbitMQVhostSpec
-from workflows.children.removal import Removing, decide_removal
+from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.rabbitmqvhost import kind, reasons, removal
-from workflows.rabbitmqvhost.bus import Answers
+from workflows.rabbitmqvhost.bus import BrokerReport
 from workflows.rabbitmqvhost.topology import KINDS, PERMISSIONS, TAG, USERS, Topology
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 from workflows.reconcile.verdict import not_ready
 
 _log = logging.getLogger(__name__)
 
-_Decide = Callable[[Topology, Answers | None, Seen], Removing]
+_Decide = Callable[[Topology, BrokerReport | None, Observed], RemovalDecision]
 """The answers are None if the plane or the RabbitmqCluster is gone."""
 
 _TRACELESS_WAIT = timedelta(minutes=5)
@@ -31,14 +31,14 @@ _TRACELESS_WAIT = timedelta(minutes=5)
 
 
 @implements(kind.REMOVE_USERS)
-async def remove_users(ctx: StepContext) -> Removing:
+async def remove_users(ctx: StepContext) -> RemovalDecision:
     return await end_users(ctx, drops_vhost=_drops_vhost(ctx))
 
 
-async def end_users(ctx: StepContext, *, drops_vhost: bool) -> Removing:
+async def end_users(ctx: StepContext, *, drops_vhost: bool) -> RemovalDecision:
     """Removes all users of the order, and waits until all replicas of the broker are ready."""
 
-    def decide(topology: Topology, answers: Answers | None, seen: Seen) -> Removing:
+    def decide(topology: Topology, answers: BrokerReport | None, seen: Observed) -> RemovalDecision:
         if answers is None:
             return decide_removal((PERMISSIONS, USERS), ctx.marks, ctx.inputs.plane, seen)
         if drops_vhost and (recreating := removal.decide_lost_vhost(topology, answers, seen)):
@@ -49,12 +49,12 @@ async def end_users(ctx: StepContext, *, drops_vhost: bool) -> Removing:
 
 
 @implements(kind.REMOVE_VHOST)
-async def remove_vhost(ctx: StepContext) -> Removing:
+async def remove_vhost(ctx: StepContext) -> RemovalDecision:
     drop = _drops_vhost(ctx)
     served = bool(ctx.inputs.order.status.get("vhost"))
     stays = ""
 
-    def decide(topology: Topology, answers: Answers | None, seen: Seen) -> Removing:
+    def decide(topology: Topology, answers: BrokerReport | None, seen: Observed) -> RemovalDecision:
         nonlocal stays
         removing = removal.decide_vhost(topology, answers, seen, drop=drop, served=served)
         is_in_broker = answers is not None and answers.tags is not None
@@ -75,7 +75,7 @@ def _drops_vhost(ctx: StepContext) -> bool:
     return RabbitMQVhostSpec.model_validate(ctx.inputs.order.spec).deletion_policy == "Delete"
 
 
-async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool = False) -> Removing:
+async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool = False) -> RemovalDecision:
     """Runs one stage of the removal with the broker's answers, and waits while the broker does not answer.
 
     The broker is asked even if the order has no child and no status, because both can be lost. If the plane or the
@@ -86,18 +86,18 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
         if projection.seen.unserved.issuperset(KINDS):
             if ctx.inputs.order.status.get("vhost"):
                 _log_unchecked(ctx, topology, "The topology operator is not installed.")
-            return Removing()
+            return RemovalDecision()
         has_trace = bool(projection.seen.children or ctx.inputs.order.status.get("vhost"))
         if not projection.seen.children:
             await projection.get_missing(topology.vhost())
             if removal.belongs_to_another_order(topology, projection.seen):
-                return Removing()
+                return RemovalDecision()
 
-        def unanswered(cause: str, *, can_pass: bool = True) -> Removing:
+        def unanswered(cause: str, *, can_pass: bool = True) -> RemovalDecision:
             if has_trace or (can_pass and not _has_waited(ctx)):
                 return _waiting(cause)
             _log_unchecked(ctx, topology, cause)
-            return Removing()
+            return RemovalDecision()
 
         try:
             rabbit = await broker.find(ctx.management, ctx.inputs.order.plane_namespace, topology.cluster)
@@ -110,7 +110,7 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
         if rabbit.bus.unavailable:
             return unanswered(rabbit.bus.unavailable)
 
-        def decide_if_answered(answers: Answers, seen: Seen) -> Removing:
+        def decide_if_answered(answers: BrokerReport, seen: Observed) -> RemovalDecision:
             if answers.error:
                 return unanswered(answers.error)
             removing = decide(topology, answers, seen)
@@ -125,7 +125,9 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
         )
 
 
-async def _remove_unchecked(ctx: StepContext, projection: Projection, topology: Topology, decide: _Decide) -> Removing:
+async def _remove_unchecked(
+    ctx: StepContext, projection: Projection, topology: Topology, decide: _Decide
+) -> RemovalDecision:
     names = _child_names(projection.seen)
     if names and ctx.guard is not None:
         text = "the ControlPlane or its broker no longer exists, so removal from the broker is not verified for: %s"
@@ -143,10 +145,10 @@ def _log_unchecked(ctx: StepContext, topology: Topology, cause: str) -> None:
         _log.warning("vhost %r and its users may be left in the broker. %s", topology.vhost_name, cause, extra=ctx.log)
 
 
-def _child_names(seen: Seen) -> list[str]:
+def _child_names(seen: Observed) -> list[str]:
     return sorted(key.name for key in seen.children if key.kind in KINDS)
 
 
-def _waiting(cause: str) -> Removing:
+def _waiting(cause: str) -> RemovalDecision:
     message = f"{cause} Deletion is blocked, because the users and the vhost would otherwise remain in the broker."
-    return Removing(held=(not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_BROKER, message),))
+    return RemovalDecision(held=(not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_BROKER, message),))

@@ -19,11 +19,11 @@ from workflows.children.removal import decide_removal
 from workflows.delivery.backup import DELIVERY_READY
 from workflows.delivery.secret import delivered_reference
 from workflows.rabbitmqvhost import bus, delivery, kind, provision, reasons
-from workflows.rabbitmqvhost.bus import Answers
+from workflows.rabbitmqvhost.bus import BrokerReport
 from workflows.rabbitmqvhost.topology import PASSWORD, PERMISSIONS, USERS, VHOSTS, Topology, cluster_of
-from workflows.rabbitmqvhost.users import Users, UserTerms
+from workflows.rabbitmqvhost.users import UserGenerations, UserTerms
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen, child_of
+from workflows.reconcile.observed import Observed, child_of
 from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
 
 
@@ -121,17 +121,17 @@ async def _provision(ctx: StepContext, projection: Projection, topology: Topolog
         limits=dict(ctx.options.vhost_limits),
     )
 
-    def users(answers: Answers) -> Users:
-        return Users(replace(terms, answers=answers), status, projection.seen).recovered()
+    def users(answers: BrokerReport) -> UserGenerations:
+        return UserGenerations(replace(terms, answers=answers), status, projection.seen).recovered()
 
-    async def ask() -> Answers:
+    async def ask() -> BrokerReport:
         answers = await rabbit.ask(topology, projection.seen, lambda answers: users(answers).wanted)
         wanted = users(answers).wanted
         await projection.get_missing(topology.secret(wanted), topology.user(wanted), topology.permission(wanted))
         # The logins come last, or the list of connections would contain them.
         return replace(answers, logins=await rabbit.logins(ctx, topology, users(answers).logins_to_try, tls=tls))
 
-    def decide(answers: Answers, seen: Seen) -> Decision:
+    def decide(answers: BrokerReport, seen: Observed) -> Decision:
         return provision.decide(replace(terms, answers=answers), status, seen, retains=spec.deletion_policy != "Delete")
 
     return await children.converge(ctx, projection, ask, decide)

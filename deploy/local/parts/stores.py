@@ -15,7 +15,7 @@ from deploy.local.parts import mariadb, openbao, planes
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError
 from deploy.openbao.layout import MANAGEMENT
 from workflows.api.tenant_store import tenant_store
-from workflows.delivery.database_connections import ServerAddress, Tenant
+from workflows.delivery.database_connections import DatabaseTenant, ServerAddress
 
 Object = dict[str, Any]
 ESO = "external-secrets"
@@ -107,7 +107,7 @@ def _database(stack: Stack) -> None:
     replicated = topology.of_plane(stack)
     names = replicated.servers if replicated else []
     servers = tuple(ServerAddress(f"127.0.0.1:{stack.ports[name]}") for name in names)
-    tenant = Tenant("openstack", "openstack", f"127.0.0.1:{topology.port_of_plane(stack)}", servers=servers)
+    tenant = DatabaseTenant("openstack", "openstack", f"127.0.0.1:{topology.port_of_plane(stack)}", servers=servers)
     try:
         Bootstrap(openbao.connection(stack)).database_tenant(tenant, mariadb.root_password(stack))
     except BootstrapError as error:

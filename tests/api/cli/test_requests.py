@@ -16,13 +16,13 @@ from deploy.local.parts import temporal
 from tests.api.cli.test_verbs import cli
 from tests.support.waiting import until
 from tests.support.world import World
+from worker.cli.clients import CliClients, CommandLineSettings
 from worker.cli.explain import report as explain
 from worker.cli.explain import runs
-from worker.cli.reach import CommandLineSettings, Reach
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL as CREDENTIAL
 from workflows.api.requests import RESYNC_REQUESTED, ROTATE_NOW
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import Admitted, OrderSeen, State
+from workflows.reconcile.payloads import AdmissionResult, LifecycleState, ObservedOrder
 from workflows.registry import REGISTRY
 
 
@@ -85,8 +85,8 @@ async def test_explain_shows_a_run_only_if_it_belongs_to_the_orders_uid(world: W
     admitted: list[str] = []
 
     @activity.defn
-    async def admit(_: OrderRef) -> Admitted:
-        return Admitted(state=State.PRESENT, order=OrderSeen(uid=admitted[-1]))
+    async def admit(_: OrderRef) -> AdmissionResult:
+        return AdmissionResult(state=LifecycleState.PRESENT, order=ObservedOrder(uid=admitted[-1]))
 
     runner = UnsandboxedWorkflowRunner()
     queue = world.order_ns
@@ -99,7 +99,7 @@ async def test_explain_shows_a_run_only_if_it_belongs_to_the_orders_uid(world: W
             await until(lambda: runs.run_of(client, ref.workflow_id), lambda found: bool(found and found.order_uids))
             for named in (set(), {"temporal_address"}):
                 settings = CommandLineSettings.model_construct(named, temporal_address=address)
-                async with Reach(REGISTRY, settings, login, None) as reach:
+                async with CliClients(REGISTRY, settings, login, None) as reach:
                     found = await explain.explained(reach, ref)
                 assert (found.run is not None, found.unserved) == (is_shown, False)
                 assert bool(found.problems) == (bool(named) and not is_shown)

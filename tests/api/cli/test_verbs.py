@@ -29,8 +29,8 @@ from tests.support.command_line import Output, closed_port
 from tests.support.waiting import until
 from tests.support.world import REGISTRATIONS, TARGET, World
 from worker.cli.__main__ import main
+from worker.cli.clients import CliClients, CommandLineSettings
 from worker.cli.explain import report as explain
-from worker.cli.reach import CommandLineSettings, Reach
 from workflows.api.kinds import KEYSTONE_PROJECT, SECRET, Kind
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
@@ -229,7 +229,7 @@ async def test_explain_gives_a_tenant_at_most_one_note_about_parts_that_it_canno
     with closed_port() as address:
         for given, notes in (({"temporal_address"}, 1), (set(), 0)):
             settings = CommandLineSettings.model_construct(given, temporal_address=address)
-            async with Reach(REGISTRY, settings, login, None) as reach:
+            async with CliClients(REGISTRY, settings, login, None) as reach:
                 found = await explain.explained(reach, ref)
             assert (found.failed, len(found.problems)) == ((), notes)
 

@@ -9,7 +9,7 @@ from tests.support.world import NAMESPACE
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
-from workflows.reconcile import pace
+from workflows.reconcile import poll_intervals
 
 
 async def test_deletion_waits_for_the_children_while_the_admin_credential_is_not_ready(product: Product) -> None:
@@ -117,7 +117,7 @@ async def test_terminating_plane_namespace_causes_neither_children_nor_a_retry_l
     live = await product.reads(ref, reasons.ERROR)
     message = live["status"]["conditions"][0]["message"]
     assert "terminated" in message
-    assert (await product.resync(ref))["nextLookSeconds"] >= pace.FIRST_PAUSE
+    assert (await product.resync(ref))["nextLookSeconds"] >= poll_intervals.FIRST_PAUSE
     asked = await audit.asked(world.plane_ns)
     creates = [one for one in asked if one.verb in ("create", "patch")]
     assert {one.code for one in creates} == {403}

@@ -8,7 +8,7 @@ from tests.support.world import run
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons
 from workflows.reconcile.order import CHANGED
-from workflows.reconcile.payloads import State
+from workflows.reconcile.payloads import LifecycleState
 
 HOLD = "example.org/hold"
 
@@ -29,7 +29,7 @@ async def test_late_event_of_a_released_order_changes_nothing(product: Product) 
         "KeystoneProject", id=ref.workflow_id, task_queue="c5c3-orders", start_signal=CHANGED
     )
     await product.closed(ref)
-    assert (await run(world.orders.admit, ref)).state is State.DELETING
+    assert (await run(world.orders.admit, ref)).state is LifecycleState.DELETING
     assert (await world.live(ref))["metadata"]["finalizers"] == [HOLD]
     # Then the DELETED.
     await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"metadata": {"finalizers": None}})

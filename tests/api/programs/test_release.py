@@ -6,7 +6,7 @@ import pytest
 from temporalio.exceptions import ApplicationError
 
 from activities.clients.kube.clusters import Clusters
-from activities.orders.shared import Orders
+from activities.orders.activities import OrderActivities
 from tests.support.audit import Audit, naming, writes
 from tests.support.hooks import Call, Meddled
 from tests.support.programs import Product
@@ -28,7 +28,7 @@ async def test_release_keeps_a_label_written_concurrently_and_foreign_finalizers
     task = await world.removal(ref)
     meddled = Meddled(world.clusters.management)
     clusters = Clusters(meddled, REGISTRATIONS)
-    orders = Orders(clusters, Runner(clusters))
+    orders = OrderActivities(clusters, Runner(clusters))
     wrote = 0
 
     async def write(call: Call) -> None:

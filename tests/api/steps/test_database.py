@@ -14,7 +14,7 @@ import pytest
 import pytest_asyncio
 from temporalio.exceptions import ApplicationError
 
-from activities.clients.errors import ClusterError, NotServed, OpenBaoError, UsersStay
+from activities.clients.errors import ClusterError, NotServed, OpenBaoError, UsersNotRevoked
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
 from activities.kinds.mariadbdatabase import context
@@ -40,12 +40,12 @@ from workflows.api.kinds import (
     SERVICE_ACCOUNT,
     Kind,
 )
-from workflows.api.openbao import CLIENT, Bao
+from workflows.api.openbao import CLIENT, OpenBaoAddress
 from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.kind import KIND
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OPENBAO, State
+from workflows.reconcile.payloads import OPENBAO, LifecycleState
 
 
 @pytest_asyncio.fixture
@@ -125,7 +125,7 @@ async def test_unregistered_target_cluster_of_the_order_or_of_keystone_is_report
 ) -> None:
     elsewhere = OrderRef(kind="MariaDBDatabase", cluster="edge-9", namespace=ordering.world.order_ns, name="far")
     with caplog.at_level("INFO"):
-        assert (await run(ordering.world.orders.admit, elsewhere)).state is State.GONE
+        assert (await run(ordering.world.orders.admit, elsewhere)).state is LifecycleState.GONE
     assert "edge-9" in caplog.text
     keystone = {"mode": "Managed", "targetClusterRef": {"name": "edge-9"}}
     await ordering.plane(services={"keystone": keystone})
@@ -820,7 +820,7 @@ async def test_deletion_waits_for_an_unreachable_server_and_names_the_forced_rev
     ref = await ordering.ready(deletionPolicy="Delete")
     before = await ordering.children()
     await ordering.delete(ref)
-    ordering.openbao.refuse["revoke"] = UsersStay("connection refused", 400, transient=True)
+    ordering.openbao.refuse["revoke"] = UsersNotRevoked("connection refused", 400, transient=True)
     (left,) = (await ordering.world.torn_down(ref)).left
     role = manifests.role_name(ref, ordering.world.plane_ns)
     assert f"bao lease revoke -force -prefix database/mariadb/creds/{role}" in left
@@ -937,7 +937,7 @@ async def test_role_is_deleted_in_its_own_openbao_after_the_store_or_plane_is_go
     await ordering.delete(ref)
     calls = len(ordering.openbao.servers)
     await ordering.taken_down(ref)
-    there = Bao(server="https://bao.example.org", mount="kubernetes/other")
+    there = OpenBaoAddress(server="https://bao.example.org", mount="kubernetes/other")
     assert {*ordering.openbao.servers[calls:]} == {there}
     assert ordering.openbao.roles == {}
 

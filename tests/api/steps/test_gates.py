@@ -9,7 +9,7 @@ from tests.support.world import TARGET, World, run
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, SECRET
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
-from workflows.reconcile.payloads import State
+from workflows.reconcile.payloads import LifecycleState
 
 
 @pytest.mark.row("P06")
@@ -163,9 +163,9 @@ async def test_gates_are_skipped_for_an_order_that_is_gone_or_being_deleted(worl
     ref = await world.order(finalizers=("example.org/hold",))
     await world.delete(ref)
     admitted = await run(world.orders.admit, ref)
-    assert admitted.state is State.DELETING
+    assert admitted.state is LifecycleState.DELETING
     # No finalizer is added during deletion (the server would return 422).
     assert (await world.live(ref))["metadata"]["finalizers"] == ["example.org/hold"]
     await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"metadata": {"finalizers": None}})
-    assert (await run(world.orders.admit, ref)).state is State.GONE
-    assert (await run(world.orders.examine, ref)).state is State.GONE
+    assert (await run(world.orders.admit, ref)).state is LifecycleState.GONE
+    assert (await run(world.orders.examine, ref)).state is LifecycleState.GONE

@@ -15,7 +15,7 @@ from tests.support.runner import Runner
 from tests.support.telemetry import Told
 from workflows.api.controlplane import ControlPlane
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen, StepInput
+from workflows.reconcile.payloads import ObservedOrder, StepInput
 
 pytestmark = pytest.mark.real_server
 
@@ -28,7 +28,7 @@ PLANE = ControlPlane.model_validate({
 
 def task_of(order: kube.Object) -> StepInput:
     meta = order["metadata"]
-    seen = OrderSeen(
+    seen = ObservedOrder(
         uid=meta["uid"], generation=1, resource_version=meta["resourceVersion"], plane_key="openstack/cp",
         finalized=True, spec=order["spec"], status={},
     )  # fmt: skip

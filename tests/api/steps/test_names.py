@@ -22,7 +22,7 @@ from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import State
+from workflows.reconcile.payloads import LifecycleState
 
 pytestmark = pytest.mark.row("P10")
 
@@ -100,7 +100,7 @@ async def test_overlong_cluster_name_is_reported_is_not_polled_and_does_not_bloc
     await world.target.patch(KEYSTONE_PROJECT, world.order_ns, ref.name, body)
     await world.delete(ref)
     assert (await world.torn_down(ref)).left == ()
-    assert (await run(world.orders.examine, ref)).state is State.GONE
+    assert (await run(world.orders.examine, ref)).state is LifecycleState.GONE
     # The longest valid name is served and appears in the label.
     await register_only(fits)
     served = await world.ready("edge", cluster=fits)

@@ -26,7 +26,7 @@ from tests.support.watcher.place import (
     watching,
     woken,
 )
-from watcher.queue.rates import Rates
+from watcher.queue.rates import RateLimits
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -46,7 +46,7 @@ from workflows.logins.passwords import GENERATION
 from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.row("S21")
-RATES = Rates(fold=0.2, fold_child=0.2, hold=0, cold=200, first_pause=0.05, longest_pause=0.5)
+RATES = RateLimits(fold=0.2, fold_child=0.2, hold=0, cold=200, first_pause=0.05, longest_pause=0.5)
 WHEN = "2026-11-30T00:00:00Z"
 
 

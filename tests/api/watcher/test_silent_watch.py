@@ -12,9 +12,9 @@ from tests.support.waiting import until
 from tests.support.watcher.forwarder import forwarding
 from tests.support.watcher.place import Mine, api_port, operator, place_on, watching
 from watcher.health import Health
-from watcher.informer.stream import Pace
+from watcher.informer.stream import StreamTimings
 
-PACE = Pace(silence=3, first_pause=0.1, longest_pause=0.5)
+PACE = StreamTimings(silence=3, first_pause=0.1, longest_pause=0.5)
 FRESH = 15.0
 """The health limit, longer than a silence plus a hanging list. Bookmarks take a minute, so lists keep it fresh."""
 

@@ -18,7 +18,7 @@ from deploy.local import kube
 from deploy.local.parts import openbao, operator
 from tests.support.stack.databases import CLIENT, LOGIN, LOGOUT, Estate, Witness, estate
 from tests.support.stack.stage import Stage, unique
-from workflows.api.openbao import Bao
+from workflows.api.openbao import OpenBaoAddress
 from workflows.mariadbdatabase.users import role, same_role
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
@@ -31,7 +31,7 @@ class Teller:
         self.ground = ground
         self._pair = pair
         self._client = OpenBao(operator.token_file(ground.stage.stack))
-        self._bao = Bao(server=openbao.url(ground.stage.stack))
+        self._bao = OpenBaoAddress(server=openbao.url(ground.stage.stack))
 
     def session(self, **other: str) -> AbstractAsyncContextManager[Session]:
         return self._client.session(self._bao.model_copy(update=other), self._pair, time.monotonic() + 30)

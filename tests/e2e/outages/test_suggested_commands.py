@@ -23,8 +23,8 @@ from tests.support.stack.shell import Shell, for_openbao
 from tests.support.stack.stage import CP, LEASES, PLANES, Plane, condition, unique, until
 from tests.support.stack.tenants import Tenant
 from tests.support.stack.vhosts import needs_broker
-from worker.runtime import problems
-from workflows.api import probed
+from worker.runtime import failing_runs
+from workflows.api import probed_login
 from workflows.keystone import findings
 from workflows.run import search
 
@@ -218,9 +218,11 @@ async def test_commands_in_a_control_planes_status_make_it_ready_again(real_stac
     assert (await kube.get(real_stack.stack, *secret))["data"] == before["data"]
 
     # The stack has only one Keystone, so the record is changed to name another.
-    lease = ("management", LEASES, OWN.namespace, f"{OWN.name}-{probed.SUFFIX}")
-    record = probed.on_lease(await kube.get(real_stack.stack, *lease)).model_copy(update={"keystone_id": "0" * 32})
-    annotations = {probed.RECORD: record.model_dump_json(by_alias=True)}
+    lease = ("management", LEASES, OWN.namespace, f"{OWN.name}-{probed_login.SUFFIX}")
+    record = probed_login.on_lease(await kube.get(real_stack.stack, *lease)).model_copy(
+        update={"keystone_id": "0" * 32}
+    )
+    annotations = {probed_login.RECORD: record.model_dump_json(by_alias=True)}
     await kube.patch(real_stack.stack, *lease, {"metadata": {"annotations": annotations}})
     await follow("KeystoneMismatch", "accept-keystone")
 
@@ -309,7 +311,7 @@ async def test_terminating_a_stuck_run_loses_nothing(real_stack, tenants, shell)
         await real_stack.temporal.start_workflow(
             "OfALaterRelease", id=order.workflow_id, task_queue="c5c3-orders", search_attributes=attributes
         )
-        await until(order.handle.describe, problems.reported)
+        await until(order.handle.describe, failing_runs.reported)
         remedies = await until(lambda: doctor(shell), lambda found: "stuck workflows (" in str(found))
         await shell.run(f"unset TEMPORAL_ADDRESS; {command_in(remedy_for(remedies, 'stuck workflows ('), 'temporal')}")
         assert (await order.handle.describe()).close_time

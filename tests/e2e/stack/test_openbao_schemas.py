@@ -29,8 +29,8 @@ from tests import ROOT
 from tests.support.pages import blocks
 from tests.support.stack.sql_program import OBJECTS, TABLES, is_open
 from tests.unit.deploy.test_openbao_bootstrap import JWT
-from workflows.api.openbao import Bao
-from workflows.delivery.database_connections import Encryption, Tenant
+from workflows.api.openbao import OpenBaoAddress
+from workflows.delivery.database_connections import DatabaseTenant, Encryption
 from workflows.mariadbdatabase.schema import (
     CHARACTER_SET,
     COLLATION,
@@ -39,7 +39,7 @@ from workflows.mariadbdatabase.schema import (
     drop_recreated_script,
     drop_script,
 )
-from workflows.mariadbdatabase.users import Users, check_revoked_script, disconnect_script, role
+from workflows.mariadbdatabase.users import DatabaseUsers, check_revoked_script, disconnect_script, role
 
 NAME = "order.openstack.reports-12345678-database-claim"
 
@@ -84,7 +84,7 @@ class Bank:
         pair = openbao.client_pair(self.stack)
         keys = {"ca.crt": Path(connection.verify), "tls.crt": pair.certificate, "tls.key": pair.key}
         context = tls({key: file.read_bytes() for key, file in keys.items()})
-        opened = OpenBaoConnection(Bao(server=connection.url), context, "", 30, time.monotonic() + 60)
+        opened = OpenBaoConnection(OpenBaoAddress(server=connection.url), context, "", 30, time.monotonic() + 60)
         opened._adapter.token = connection.token
         with ThreadPoolExecutor(4) as pool:
             yield Session(opened, pool)
@@ -136,7 +136,7 @@ def bank(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bank]:
         reviewer = Reviewer("https://127.0.0.1:1", openbao.authority_pair(made).certificate.read_text(), JWT)
         steps.auth(reviewer, "c5c3-operator", "c5c3-system")
         for namespace, on in (("openstack", made), ("folding", folds)):
-            tenant = Tenant("openstack", namespace, f"127.0.0.1:{on.ports['mariadb']}")
+            tenant = DatabaseTenant("openstack", namespace, f"127.0.0.1:{on.ports['mariadb']}")
             steps.database_tenant(tenant, mariadb.root_password(on))
         yield Bank(made, folds)
 
@@ -224,7 +224,7 @@ async def test_server_that_requires_tls_is_verified_with_the_planes_ca(bank: Ban
             (Encryption(ca.read_text(), "maria.folding.svc"), True),
             (Encryption(ca.read_text(), "other.folding.svc"), False),
         ):
-            steps.database_tenant(Tenant("openstack", "folding", address, encryption=encryption), password)
+            steps.database_tenant(DatabaseTenant("openstack", "folding", address, encryption=encryption), password)
             if answers:
                 assert await session.run(NAME, create_script("sealed", "u1", "folding"))
             else:
@@ -233,7 +233,7 @@ async def test_server_that_requires_tls_is_verified_with_the_planes_ca(bank: Ban
     finally:
         with pymysql.connect(host="127.0.0.1", port=port, user="root", password=password, ssl_ca=str(ca)) as root:
             root.cursor().execute("SET GLOBAL require_secure_transport = OFF")
-        steps.database_tenant(Tenant("openstack", "folding", address), password)
+        steps.database_tenant(DatabaseTenant("openstack", "folding", address), password)
 
 
 async def test_credential_lease_lasts_two_days_despite_openbaos_default_ttl(bank: Bank) -> None:
@@ -249,7 +249,7 @@ async def test_credential_lease_lasts_two_days_despite_openbaos_default_ttl(bank
 
 async def test_claim_on_an_unreachable_server_raises_a_transient_error(bank: Bank, session: Session) -> None:
     steps = Bootstrap(openbao.connection(bank.stack))
-    steps.database_tenant(Tenant("openstack", "away", "127.0.0.1:1"), "x")
+    steps.database_tenant(DatabaseTenant("openstack", "away", "127.0.0.1:1"), "x")
     with pytest.raises(OpenBaoError, match="connection refused") as caught:
         await session.run(NAME, create_script("reports", "u1", "away"))
     assert caught.value.transient
@@ -258,7 +258,7 @@ async def test_claim_on_an_unreachable_server_raises_a_transient_error(bank: Ban
 @pytest.mark.parametrize("namespace", ["openstack", "folding"])
 async def test_definers_are_locked_and_others_dropped_whatever_the_case_of_the_name(bank, session, namespace):
     folding = namespace == "folding"
-    own = Users("Mixed_Case", b"", namespace)
+    own = DatabaseUsers("Mixed_Case", b"", namespace)
     assert await session.run(NAME, create_script(own.schema, "u1", namespace, is_new=True))
     steps = [TABLES, *([text] for text in OBJECTS if not (folding and "EVENT" in text))]
     names, connections = [], []
@@ -306,7 +306,7 @@ async def test_user_stays_locked_if_its_lease_ends_while_a_table_cannot_be_searc
     end_lease()
     assert (bank.has_user(user), creating.done()) == (True, False)
 
-    assert await session.run(NAME, disconnect_script(Users("busy", b"", "openstack")))
+    assert await session.run(NAME, disconnect_script(DatabaseUsers("busy", b"", "openstack")))
     with pytest.raises(pymysql.OperationalError):
         await creating
 
@@ -329,24 +329,24 @@ async def test_closing_reports_a_user_of_openbao_that_has_only_one_of_its_two_pr
         "CREATE OR REPLACE USER weak IDENTIFIED BY 'weak'",
         f"GRANT SELECT, CREATE USER, {privilege} ON *.* TO weak",
     )
-    tenant = Tenant("openstack", "weak", f"127.0.0.1:{bank.stack.ports['mariadb']}")
+    tenant = DatabaseTenant("openstack", "weak", f"127.0.0.1:{bank.stack.ports['mariadb']}")
     config = {**tenant.connection("weak"), "username": "weak"}
     openbao.connection(bank.stack).client().write_data(f"database/mariadb/config/{tenant.name}", data=config)
     _, connect, _ = bank.issue("guarded")
     with connect() as connection:
-        assert not await session.run(NAME, disconnect_script(Users("guarded", b"", "weak")))
+        assert not await session.run(NAME, disconnect_script(DatabaseUsers("guarded", b"", "weak")))
         assert is_open(connection)
 
 
 async def test_user_of_another_template_is_closed_if_it_is_delivered_and_is_never_kept(bank, session):
     bank.sql("CREATE DATABASE custom")
-    tenant = Tenant("openstack", "custom", f"127.0.0.1:{bank.stack.ports['mariadb']}")
+    tenant = DatabaseTenant("openstack", "custom", f"127.0.0.1:{bank.stack.ports['mariadb']}")
     config = {**tenant.connection(mariadb.root_password(bank.stack)), "username_template": "app_{{random 8}}"}
     openbao.connection(bank.stack).client().write_data(f"database/mariadb/config/{tenant.name}", data=config)
     user, connect, end_lease = bank.issue("custom", "custom")
     connection = connect(*TABLES, OBJECTS[0])
     end_lease()
-    assert await session.run(NAME, disconnect_script(Users("custom", user.encode(), "custom")))
+    assert await session.run(NAME, disconnect_script(DatabaseUsers("custom", user.encode(), "custom")))
     assert (is_open(connection), bank.has_user(user)) == (False, False)
 
 
@@ -390,14 +390,14 @@ async def test_user_with_the_manuals_privileges_can_take_the_place_of_root(bank,
         "GRANT SELECT ON mysql.* TO issuer",
         "GRANT ALL PRIVILEGES ON `team%`.* TO issuer WITH GRANT OPTION",
     )
-    tenant = Tenant("openstack", "issuer", f"127.0.0.1:{bank.stack.ports['mariadb']}")
+    tenant = DatabaseTenant("openstack", "issuer", f"127.0.0.1:{bank.stack.ports['mariadb']}")
     config = {**tenant.connection("its-password"), "username": "issuer"}
     openbao.connection(bank.stack).client().write_data(f"database/mariadb/config/{tenant.name}", data=config)
     assert await session.run(NAME, create_script("team_a", "u1", "issuer", is_new=True))
     user, connect, end_lease = bank.issue("team_a", "issuer")
     connection = connect(*TABLES, *OBJECTS[:2])
     end_lease()
-    assert await session.run(NAME, disconnect_script(Users("team_a", b"", "issuer"), drop_locked=True))
+    assert await session.run(NAME, disconnect_script(DatabaseUsers("team_a", b"", "issuer"), drop_locked=True))
     assert (is_open(connection), bank.has_user(user)) == (False, True)
     assert await session.run(NAME, drop_script("team_a", "u1", "issuer", with_data=True))
     assert await session.run(NAME, cleanup_script("team_a", "issuer"))

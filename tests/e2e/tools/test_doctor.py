@@ -15,7 +15,7 @@ from deploy.local import kube
 from deploy.local.parts import temporal
 from tests.support.command_line import closed_port, failed, found, run
 from tests.support.stack.stage import Stage, unique, until
-from worker.cli.doctor.installation import rights
+from worker.cli.doctor.installation import permissions
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(600)]
 
@@ -119,7 +119,7 @@ async def lacking(address: str, attribute: str) -> str:
 
 def test_doctors_list_of_needed_rights_is_read_from_the_manifests() -> None:
     """The expected rights are counted independently from the files."""
-    needed = rights.needed_at_home("c5c3-system")
-    assert rights.Right("openstack.k-orc.cloud", "users/status", "patch") in needed
-    assert rights.Right("coordination.k8s.io", "leases", "update", "c5c3-system") in needed
-    assert rights.Right("", "secrets", "patch") in rights.needed_on_target([None], [])
+    needed = permissions.needed_at_home("c5c3-system")
+    assert permissions.Permission("openstack.k-orc.cloud", "users/status", "patch") in needed
+    assert permissions.Permission("coordination.k8s.io", "leases", "update", "c5c3-system") in needed
+    assert permissions.Permission("", "secrets", "patch") in permissions.needed_on_target([None], [])

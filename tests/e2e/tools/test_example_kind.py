@@ -25,7 +25,7 @@ from tests.support.waiting import until
 from tests.support.watcher.running import running
 from tests.support.world import CRD
 from watcher.engine import Engine
-from watcher.queue.rates import Rates
+from watcher.queue.rates import RateLimits
 from watcher.queue.signals import TemporalSignaller
 from worker import assembly
 from worker.settings import WorkerSettings
@@ -144,7 +144,7 @@ async def cluster(real_stack: Stage) -> AsyncIterator[Cluster]:
     async with (
         assembly.build(client, WorkerSettings(task_queue=QUEUE), REGISTRY.workflows, activities),
         running(
-            Engine(management, TemporalSignaller(client, QUEUE), NO_TARGETS, REGISTRY, rates=Rates(fold_child=0.5))
+            Engine(management, TemporalSignaller(client, QUEUE), NO_TARGETS, REGISTRY, rates=RateLimits(fold_child=0.5))
         ),
     ):
         yield management

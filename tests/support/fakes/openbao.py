@@ -17,7 +17,7 @@ from activities.clients.openbao.connection import Body, OpenBaoConnection
 from activities.clients.openbao.sessions import OpenBao, Session
 from tests.support import clock
 from tests.support.fakes.mariadb import Away, FakeMariaDB, SqlError, order_of
-from workflows.api.openbao import Bao
+from workflows.api.openbao import OpenBaoAddress
 
 
 class _Inline(Executor):
@@ -50,7 +50,7 @@ class FakeOpenBao(OpenBao):
         self.up = True
         self.calls: list[str] = []
         self.refuse: dict[str, OpenBaoError] = {}
-        self.servers: list[Bao] = []
+        self.servers: list[OpenBaoAddress] = []
         self.members: list[FakeMariaDB] = []
         self.members_hang = False
         self.latency = 0.0
@@ -59,7 +59,7 @@ class FakeOpenBao(OpenBao):
 
     @asynccontextmanager
     async def session(
-        self, bao: Bao, pair: Mapping[str, bytes], until: float, seconds: float | None = None
+        self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float | None = None
     ) -> AsyncIterator[Any]:
         assert all(pair.get(key) for key in ("ca.crt", "tls.crt", "tls.key"))
         self.servers.append(bao)
@@ -75,7 +75,7 @@ class FakeOpenBao(OpenBao):
         if operation in self.refuse:
             raise self.refuse[operation]
 
-    def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float, seconds: float) -> OpenBaoConnection:
+    def _open(self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float) -> OpenBaoConnection:
         connection = _Wire(self, bao, seconds, until)
         connection.login(bao.mount)
         return connection
@@ -178,7 +178,7 @@ class _Recorded:
 class _Wire(OpenBaoConnection):
     """The product's connection, with the engine at its other end."""
 
-    def __init__(self, engine: FakeOpenBao, bao: Bao, seconds: float, until: float) -> None:
+    def __init__(self, engine: FakeOpenBao, bao: OpenBaoAddress, seconds: float, until: float) -> None:
         super().__init__(bao, cast(Any, None), "jwt", seconds, until)
         self._engine = engine
 

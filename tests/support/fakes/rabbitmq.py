@@ -33,7 +33,7 @@ class FakeBroker:
     dropped: list[str] = field(default_factory=list)
     refuses: str = ""
     up: bool = True
-    logins: list[tuple[str, rabbitmq.Trust | None]] = field(default_factory=list)
+    logins: list[tuple[str, rabbitmq.TlsVerification | None]] = field(default_factory=list)
 
     def opens(self, values: dict[str, str]) -> bool:
         user = values["username"]
@@ -53,16 +53,20 @@ class FakeBroker:
         self._answer()
         self.logins.append((str(address), trust))
         if self.users.get(user) != password:
-            raise rabbitmq.Refused(403, "ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN.")
+            raise rabbitmq.BrokerLoginRejected(
+                403, "ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN."
+            )
         if vhost not in self.vhosts:
-            raise rabbitmq.Refused(530, f"NOT_ALLOWED - vhost {vhost} not found")
+            raise rabbitmq.BrokerLoginRejected(530, f"NOT_ALLOWED - vhost {vhost} not found")
         if (vhost, user) not in self.permissions:
-            raise rabbitmq.Refused(530, f"NOT_ALLOWED - access to vhost '{vhost}' refused for user '{user}'")
+            raise rabbitmq.BrokerLoginRejected(
+                530, f"NOT_ALLOWED - access to vhost '{vhost}' refused for user '{user}'"
+            )
 
     @asynccontextmanager
     async def management(self, _url, user, password, _trust):
         if {"username": user, "password": password} != ADMIN:
-            raise rabbitmq.NoAnswer("it answers with 401")
+            raise rabbitmq.BrokerUnreachable("it answers with 401")
         yield self
 
     async def get(self, *path, columns):
@@ -85,7 +89,7 @@ class FakeBroker:
 
     def _answer(self) -> None:
         if not self.up:
-            raise rabbitmq.NoAnswer("Connection refused")
+            raise rabbitmq.BrokerUnreachable("Connection refused")
 
 
 class FakeTopologyOperator:

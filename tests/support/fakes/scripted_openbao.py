@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from deploy.local.authority import Pair, authority, issue
-from workflows.api.openbao import Bao
+from workflows.api.openbao import OpenBaoAddress
 
 TOKEN = "s.the-client-token"
 LOGIN = "/v1/auth/kubernetes/management/login"
@@ -61,8 +61,8 @@ class ScriptedOpenBao:
     drip: float = 0
 
     @property
-    def bao(self) -> Bao:
-        return Bao(server=f"https://127.0.0.1:{self.port}")
+    def bao(self) -> OpenBaoAddress:
+        return OpenBaoAddress(server=f"https://127.0.0.1:{self.port}")
 
     @property
     def pair(self) -> dict[str, bytes]:

@@ -12,7 +12,7 @@ from tests.support.flows.world import Dictated, FakeWorld, found, raised
 from workflows.api.kinds import MARIADB_DATABASE
 from workflows.mariadbdatabase import delivery, reasons
 from workflows.mariadbdatabase.kind import KIND
-from workflows.reconcile.payloads import Remains, StepInput
+from workflows.reconcile.payloads import RemovalOutcome, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
 Finding = Verdict | Exception
@@ -71,7 +71,7 @@ class FakeDatabase(Dictated):
     async def deliver_database(self, inputs: StepInput) -> Outcome:
         return Outcome(verdicts=(found(self._world.parcel),), fields={"secretName": "x-credentials"})
 
-    async def remove_database(self, inputs: StepInput) -> Remains:
+    async def remove_database(self, inputs: StepInput) -> RemovalOutcome:
         return found(self._world.remove)
 
     async def check(self, inputs: StepInput) -> CheckResult:

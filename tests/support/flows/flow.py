@@ -19,7 +19,7 @@ from tests.support.flows.world import FakeWorld, Hook
 from tests.support.waiting import until
 from workflows.reconcile import payloads
 from workflows.reconcile.order import CHANGED, RESYNC
-from workflows.reconcile.payloads import Wait
+from workflows.reconcile.payloads import PollInput
 from workflows.run.state import Described, RunState
 
 _CLOCK = (
@@ -153,7 +153,7 @@ class Flow:
             run_id = events[0].workflow_execution_started_event_attributes.continued_execution_run_id
         return histories
 
-    async def waits(self) -> list[Wait]:
+    async def waits(self) -> list[PollInput]:
         """The wait of each poll of the current run, in order."""
         events = await self.events()
         scheduled = [
@@ -162,7 +162,7 @@ class Flow:
             if event.event_type == EventType.EVENT_TYPE_ACTIVITY_TASK_SCHEDULED
         ]
         return [
-            pydantic_data_converter.payload_converter.from_payloads(each.input.payloads, [Wait])[0]
+            pydantic_data_converter.payload_converter.from_payloads(each.input.payloads, [PollInput])[0]
             for each in scheduled
             if each.activity_type.name == "settle"
         ]

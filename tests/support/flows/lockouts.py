@@ -27,13 +27,13 @@ async def lockout_run(client: Client) -> WorkflowHistory:
     passes = 0
 
     @activity.defn(name=contract.ACTIVITY)
-    async def enforce(lease: contract.LeaseRef) -> contract.Next:
+    async def enforce(lease: contract.LeaseRef) -> contract.NextPass:
         nonlocal passes
         assert lease.name == lockout.name
         passes += 1
         if passes == 2:
             await signaller.signal_lockout(lockout)
-        return contract.Next(seconds=0.01 if passes == 1 else None)
+        return contract.NextPass(seconds=0.01 if passes == 1 else None)
 
     worker = assembly.build(client, WorkerSettings(task_queue=_QUEUE), [LockoutRun], [enforce], sandbox())
     async with worker, asyncio.timeout(60):

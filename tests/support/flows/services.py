@@ -15,7 +15,7 @@ from tests.support.flows.world import Dictated, FakeWorld, found
 from workflows.api.kinds import KEYSTONE_SERVICE
 from workflows.keystoneservice import gates, reasons
 from workflows.keystoneservice.kind import KIND
-from workflows.reconcile.payloads import Remains, RotationRequest, StepInput
+from workflows.reconcile.payloads import RemovalOutcome, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
 CATALOG = {"serviceType": "image", "serviceName": "images"}
@@ -128,7 +128,7 @@ class FakeService(Dictated):
         if nudge.generation == self._world.generation:
             self._world.nudged = True
 
-    async def remove_registration(self, inputs: StepInput) -> Remains:
+    async def remove_registration(self, inputs: StepInput) -> RemovalOutcome:
         return found(self._world.remove)
 
     async def check(self, inputs: StepInput) -> CheckResult:

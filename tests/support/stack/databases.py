@@ -28,7 +28,7 @@ from deploy.openbao.bootstrap import Bootstrap
 from tests.support.audit import requests
 from tests.support.stack.stage import SHARED, TARGET, Object, Placed, Stage, condition, only_in_outages, until
 from workflows.api.tenant_store import tenant_store
-from workflows.delivery.database_connections import Tenant
+from workflows.delivery.database_connections import DatabaseTenant
 
 ORDERS = "mariadbdatabases.c5c3.io"
 DATABASES = "databases.k8s.mariadb.com"
@@ -59,8 +59,8 @@ class Estate:
         return service_port(self.stage.stack, self.topology)
 
     @property
-    def tenant(self) -> Tenant:
-        return Tenant(self.namespace, self.namespace, f"127.0.0.1:{self.port}")
+    def tenant(self) -> DatabaseTenant:
+        return DatabaseTenant(self.namespace, self.namespace, f"127.0.0.1:{self.port}")
 
     def database(self, name: str, **more: Any) -> Database:
         return Database(self, name, **more)

@@ -10,14 +10,14 @@ from tests.support.fakes.keystone_http import KeystoneSession
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from worker.cli.audit import audit, openbao
-from worker.cli.audit.finding import Audited, Problem
-from worker.cli.audit.keystone import Accepted
+from worker.cli.audit.finding import AuditReport, Problem
+from worker.cli.audit.keystone import AcceptedAccess
+from worker.cli.clients import CliClients, settings
 from worker.cli.keystone import config, login
-from worker.cli.reach import Reach, settings
 from workflows.api.kinds import MARIADB, SECRET_STORE
 from workflows.api.requests import RESYNC_REQUESTED
 from workflows.api.tenant_store import TENANT_STORE
-from workflows.delivery.database_connections import Tenant
+from workflows.delivery.database_connections import DatabaseTenant
 from workflows.reconcile.order import OrderRef
 from workflows.registry import with_planes
 
@@ -37,7 +37,7 @@ class AuditedTenant(Tenants):
         assert ready(await self.world.live(self.service))
         await self.stores_name(self.mount)
         await self.admin.create(MARIADB, {"metadata": {"namespace": self.plane, "name": "mariadb"}, "spec": {}})
-        self.connection = Tenant(self.plane, self.plane, f"mariadb.{self.plane}.svc:3306").connection("")
+        self.connection = DatabaseTenant(self.plane, self.plane, f"mariadb.{self.plane}.svc:3306").connection("")
 
     async def serve(self, ref: OrderRef) -> None:
         """Reconciles an order that the story does not know, until it is Ready."""
@@ -57,8 +57,8 @@ class AuditedTenant(Tenants):
 
     async def audit(
         self, *, resync: bool = False, accepted: tuple[str, ...] = (), trustees: tuple[str, ...] = ()
-    ) -> Audited:
-        reach = Reach(with_planes(()), settings(shared_service_types=self.shared_types), None, None)
+    ) -> AuditReport:
+        reach = CliClients(with_planes(()), settings(shared_service_types=self.shared_types), None, None)
         reach._clusters = self.world.clusters
 
         auth = {"application_credential_secret" if self.api.delegated else "password": "any"}
@@ -72,7 +72,9 @@ class AuditedTenant(Tenants):
             mock.patch.object(login, "connect", return_value=(self.api, None)),
             mock.patch.object(openbao, "client", return_value=bao),
         ):
-            return await audit.audited(reach, None, None, with_resync=resync, accepted=Accepted(accepted, trustees))
+            return await audit.audited(
+                reach, None, None, with_resync=resync, accepted=AcceptedAccess(accepted, trustees)
+            )
 
     async def problems(self) -> list[tuple[Problem, str]]:
         """The findings of a complete audit, with their orders."""

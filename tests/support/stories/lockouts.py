@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 from datetime import UTC, datetime
 
-from activities.lockout.passes import Passes
+from activities.lockout.passes import LockoutPassRunner
 from tests.support.stories.story import Story
 from tests.support.world import run
 from workflows.api.controlplane import plane_for
 from workflows.api.kinds import CONTROL_PLANE, LEASE
-from workflows.api.lockout import Access, Lockout
+from workflows.api.lockout import AccessEntry, Lockout
 
 
 class LockedOut:
@@ -18,13 +18,13 @@ class LockedOut:
         self.story = story
         self.cluster = cluster
 
-    async def take(self, turns: int = 30) -> list[Access]:
+    async def take(self, turns: int = 30) -> list[AccessEntry]:
         return await self._request(turns, undo=False)
 
-    async def give_back(self, turns: int = 30) -> list[Access]:
+    async def give_back(self, turns: int = 30) -> list[AccessEntry]:
         return await self._request(turns, undo=True)
 
-    async def undo(self) -> list[Access]:
+    async def undo(self) -> list[AccessEntry]:
         """Gives the access back, and lets the orders restore the rest."""
         accesses = await self.give_back()
         assert not any(access.pending for access in accesses), accesses
@@ -32,12 +32,12 @@ class LockedOut:
         await self.story.rests()
         return accesses
 
-    async def passes(self, turns: int = 30) -> list[Access]:
+    async def passes(self, turns: int = 30) -> list[AccessEntry]:
         """Takes turns with the controllers until nothing is pending. Returns the last pass's result."""
         story = self.story
         for _ in range(turns):
             plane = plane_for(await story.admin.get(CONTROL_PLANE, story.plane, "cp"), story.tenant, self.cluster)
-            accesses = await run(Passes(story.world.steps).run, self.lockout, [plane])
+            accesses = await run(LockoutPassRunner(story.world.steps).run, self.lockout, [plane])
             await story.others_act()
             story.admin.collect()
             await story.holds()
@@ -46,7 +46,7 @@ class LockedOut:
             await asyncio.sleep(5)
         return accesses
 
-    async def _request(self, turns: int, *, undo: bool) -> list[Access]:
+    async def _request(self, turns: int, *, undo: bool) -> list[AccessEntry]:
         story, now = self.story, datetime.now(UTC)
         request = Lockout(
             plane_namespace=story.plane,

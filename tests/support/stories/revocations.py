@@ -11,8 +11,8 @@ import time
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from activities.lockout.activity import Enforcer
-from activities.lockout.passes import Passes
+from activities.lockout.activity import LockoutEnforcer
+from activities.lockout.passes import LockoutPassRunner
 from tests.support.stories import left_out
 from tests.support.world import run
 from watcher.queue.lockouts import SETTLED_SECONDS
@@ -70,7 +70,7 @@ class Revocations:
         if left_out.STATE_NOT_REPORTED in story.left_out and self._import_has_only_its_id():
             await story.korc.turn()
         self._seen = story.admin.version
-        enforcer = Enforcer(story.world.clusters, REGISTRY, Passes(story.world.steps))
+        enforcer = LockoutEnforcer(story.world.clusters, REGISTRY, LockoutPassRunner(story.world.steps))
         following = await run(enforcer.enforce, self._lease)
         self._due = time.monotonic() + (following.seconds or SETTLED_SECONDS)
         lockout = await self.recorded()

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 from watcher.index.dependencies import Plane
-from watcher.queue.signals import NotAccepted
+from watcher.queue.signals import SignalNotAccepted
 from workflows.api.lockout import Lockout
 from workflows.reconcile.order import OrderRef
 
@@ -119,9 +119,9 @@ class Recorder:
         self.signals: list[tuple[float, OrderRef, bool]] = []
         self.lockouts: list[Lockout] = []
         self.tries = 0
-        self.refusing: NotAccepted | None = None
+        self.refusing: SignalNotAccepted | None = None
         self.poison: OrderRef | None = None
-        self.poisoned = NotAccepted("Temporal answered INVALID_ARGUMENT", affects_all=False)
+        self.poisoned = SignalNotAccepted("Temporal answered INVALID_ARGUMENT", affects_all=False)
         self.slow = 0.0
         self.open: list[OrderRef] = []
         self.queued = 0

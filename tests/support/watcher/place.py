@@ -22,8 +22,8 @@ from tests.support.watcher.objects import Recorder, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.index.dependencies import Plane
-from watcher.informer.stream import Pace
-from watcher.queue.rates import Rates
+from watcher.informer.stream import StreamTimings
+from watcher.queue.rates import RateLimits
 from watcher.queue.signals import Signaller
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, Kind
 from workflows.reconcile.order import OrderRef
@@ -33,7 +33,7 @@ Object = dict[str, Any]
 T = TypeVar("T")
 NAMESPACE = Kind("", "v1", "namespaces", "Namespace")
 PLANE_NAMESPACE = "openstack"
-RATES = Rates(fold=0.2, hold=0, cold=200, first_pause=0.05, longest_pause=0.5)
+RATES = RateLimits(fold=0.2, hold=0, cold=200, first_pause=0.05, longest_pause=0.5)
 
 
 async def admin(stack: Stack, cluster: str = "management") -> Cluster:
@@ -174,7 +174,7 @@ class Mine(Recorder):
 
 @asynccontextmanager
 async def watching(
-    cluster: Cluster, signaller: Signaller, pace: Pace | None = None, rates: Rates = RATES
+    cluster: Cluster, signaller: Signaller, pace: StreamTimings | None = None, rates: RateLimits = RATES
 ) -> AsyncIterator[Engine]:
     """The active replica, after its initial lists."""
     try:

@@ -14,7 +14,7 @@ with workflow.unsafe.imports_passed_through():
 
 
 @workflow.defn(name="KeystoneProject", failure_exception_types=[workflow.NondeterminismError])
-class ChangedKeystoneProject(loop.Run):
+class ChangedKeystoneProject(loop.OrderWorkflow):
     """Examines before it admits."""
 
     kind = KIND

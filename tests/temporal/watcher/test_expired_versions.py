@@ -12,13 +12,13 @@ from tests.support.waiting import until
 from tests.support.watcher.objects import order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.informer.stream import Pace
-from watcher.queue.rates import Rates
+from watcher.informer.stream import StreamTimings
+from watcher.queue.rates import RateLimits
 from watcher.queue.signals import TemporalSignaller
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
-PACE = Pace(first_pause=0.05, longest_pause=0.2)
+PACE = StreamTimings(first_pause=0.05, longest_pause=0.2)
 
 
 @pytest.mark.row("T12")
@@ -36,7 +36,7 @@ async def test_changes_missed_during_an_expired_watch_are_signalled(temporal_env
 
         server.watches += [in_the_gap, refusal(410, "Expired", "too old resource version: 200")]
         async with running(
-            Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=Rates(fold=0.05), pace=PACE)
+            Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=RateLimits(fold=0.05), pace=PACE)
         ) as engine:
             await until(lambda: len(server.versions) >= 3)
             assert server.listed == 3, "a full list after each 410"

@@ -17,7 +17,7 @@ from temporalio.testing import WorkflowEnvironment
 from tests.support.flows.server import serving
 from tests.support.flows.world import FakeWorld
 from tests.support.waiting import until
-from watcher.queue.signals import NotAccepted, TemporalSignaller
+from watcher.queue.signals import SignalNotAccepted, TemporalSignaller
 from workflows.reconcile.order import OrderRef
 from workflows.run import search
 
@@ -106,7 +106,7 @@ async def test_missing_run_is_distinguished_from_a_missing_temporal_namespace(te
     ref = fresh().model_copy(update={"namespace": "my-namespace"})
     assert await TemporalSignaller(temporal_env.client, QUEUE).send_signal(ref, None) == "nobody"
     elsewhere = Client(**{**temporal_env.client.config(), "namespace": "missing"})
-    with pytest.raises(NotAccepted):
+    with pytest.raises(SignalNotAccepted):
         await TemporalSignaller(elsewhere, QUEUE).send_signal(ref, None)
 
 
@@ -138,9 +138,9 @@ async def test_signal_to_a_missing_temporal_namespace_raises_a_not_accepted_erro
 ) -> None:
     where = temporal_env.client.service_client.config.target_host
     nowhere = await Client.connect(where, namespace="no-such-namespace")
-    with pytest.raises(NotAccepted, match="NOT_FOUND"):
+    with pytest.raises(SignalNotAccepted, match="NOT_FOUND"):
         await TemporalSignaller(nowhere, QUEUE).send_signal(fresh(), PLANE)
-    with pytest.raises(NotAccepted, match="NOT_FOUND"):
+    with pytest.raises(SignalNotAccepted, match="NOT_FOUND"):
         await TemporalSignaller(nowhere, QUEUE).send_signal(fresh(), None)
 
 
@@ -150,7 +150,7 @@ async def test_overlong_workflow_id_is_refused_without_calling_temporal(
     signaller = TemporalSignaller(temporal_env.client, QUEUE)
     ref = fresh().model_copy(update={"name": "x" * 250})
     for plane in (PLANE, None):
-        with pytest.raises(NotAccepted, match="recreate it with a shorter name") as caught:
+        with pytest.raises(SignalNotAccepted, match="recreate it with a shorter name") as caught:
             await signaller.send_signal(ref, plane)
         assert not caught.value.affects_all
     with pytest.raises(RPCError):
@@ -198,6 +198,6 @@ async def test_resync_of_an_order_without_a_running_workflow_affects_no_other_or
     await signaller.send_signal(closed, PLANE)
     await temporal_env.client.get_workflow_handle(closed.workflow_id).terminate()
     for ref in (fresh(), closed):
-        with pytest.raises(NotAccepted, match="no running workflow") as rejected:
+        with pytest.raises(SignalNotAccepted, match="no running workflow") as rejected:
             await signaller.send_resync(ref)
         assert not rejected.value.affects_all

@@ -41,7 +41,7 @@ async def polling(env: WorkflowEnvironment, **more: str) -> AsyncIterator[tuple[
         yield client, worker
 
 
-async def becomes(proof: health.Polling, *, ready: bool) -> str:
+async def becomes(proof: health.PollerCheck, *, ready: bool) -> str:
     """Waits for the wanted result, without caching."""
     async with asyncio.timeout(60):
         while bool(why := await proof.why_not_ready()) is ready:
@@ -53,22 +53,22 @@ async def becomes(proof: health.Polling, *, ready: bool) -> str:
 @pytest.mark.parametrize("more", [{}, {"deployment_name": "orders", "build_id": "b1"}])
 async def test_a_worker_that_polls_is_ready(temporal_env: WorkflowEnvironment, more: dict[str, str]) -> None:
     async with polling(temporal_env, **more) as (client, worker):
-        proof = health.Polling(worker, client.identity)
+        proof = health.PollerCheck(worker, client.identity)
         assert await becomes(proof, ready=True) == ""
     assert await proof.why_not_ready() == "the worker is not running"
 
 
 async def test_polls_of_another_worker_do_not_make_this_worker_ready(temporal_env: WorkflowEnvironment) -> None:
     async with polling(temporal_env) as (client, worker):
-        await becomes(health.Polling(worker, client.identity), ready=True)
-        proof = health.Polling(worker, "worker@elsewhere")
+        await becomes(health.PollerCheck(worker, client.identity), ready=True)
+        proof = health.PollerCheck(worker, "worker@elsewhere")
         assert "has not seen this worker poll for workflow tasks" in await proof.why_not_ready()
 
 
 async def test_worker_that_polls_no_activity_tasks_is_not_ready(temporal_env: WorkflowEnvironment) -> None:
     client = await connect(settings_for(temporal_env), identity="worker@half")
     async with Worker(client, task_queue="half", workflows=[Toy]) as worker:
-        proof = health.Polling(worker, client.identity)
+        proof = health.PollerCheck(worker, client.identity)
         async with asyncio.timeout(60):
             while "activity tasks" not in (why := await proof.why_not_ready()):
                 proof._until = 0.0
@@ -80,9 +80,9 @@ async def test_worker_without_recent_polls_is_not_ready(
     temporal_env: WorkflowEnvironment, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with polling(temporal_env) as (client, worker):
-        await becomes(health.Polling(worker, client.identity), ready=True)
+        await becomes(health.PollerCheck(worker, client.identity), ready=True)
         monkeypatch.setattr(health, "RECENT", -health.RECENT)
-        assert "recently" in await health.Polling(worker, client.identity).why_not_ready()
+        assert "recently" in await health.PollerCheck(worker, client.identity).why_not_ready()
 
 
 async def test_worker_is_not_ready_after_the_server_stops(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -94,7 +94,7 @@ async def test_worker_is_not_ready_after_the_server_stops(monkeypatch: pytest.Mo
         client = await connect(settings_for(env), identity="worker@left")
         worker = assembly.build(client, WorkerSettings(task_queue="left"), [Toy], [touch])
         running = asyncio.create_task(worker.run())
-        proof = health.Polling(worker, client.identity)
+        proof = health.PollerCheck(worker, client.identity)
         await becomes(proof, ready=True)
     proof._until = 0.0
     assert (await proof.why_not_ready()).startswith("cannot list the task queue's pollers in Temporal")
@@ -124,7 +124,7 @@ async def test_readiness_counts_pollers_on_every_task_queue_partition() -> None:
 
         replicas = {name: asyncio.create_task(poll(name)) for name in (f"worker@{n}" for n in range(16))}
         for name in replicas:
-            assert await becomes(health.Polling(worker, name), ready=True) == ""
+            assert await becomes(health.PollerCheck(worker, name), ready=True) == ""
         for task in replicas.values():
             task.cancel()
 
@@ -134,12 +134,12 @@ async def test_call_that_ignores_its_timeout_does_not_block_the_probe(temporal_e
     async with polling(temporal_env) as (client, worker):
         await until(lambda: worker.is_running)
         monkeypatch.setattr(client.workflow_service, "describe_task_queue", lambda *_, **__: asyncio.Future())
-        assert "no response within" in await health.Polling(worker, client.identity).why_not_ready()
+        assert "no response within" in await health.PollerCheck(worker, client.identity).why_not_ready()
 
 
 async def test_readiness_result_is_cached_briefly(temporal_env: WorkflowEnvironment) -> None:
     async with polling(temporal_env) as (client, worker):
-        proof = health.Polling(worker, client.identity)
+        proof = health.PollerCheck(worker, client.identity)
         await becomes(proof, ready=True)
         until = proof._until
         assert await proof.why_not_ready() == ""

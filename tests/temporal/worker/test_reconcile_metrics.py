@@ -23,12 +23,12 @@ from worker import assembly
 from worker.runtime.temporal import connect
 from worker.settings import WorkerSettings
 from workflows.keystoneproject.workflow import KeystoneProject
-from workflows.reconcile.inspecting import Inspected, Inspecting
+from workflows.reconcile.inspection_payloads import InspectionInput, InspectionResult
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import Admitted, OrderSeen, State, StatusPatch, Wait
+from workflows.reconcile.payloads import AdmissionResult, LifecycleState, ObservedOrder, PollInput, StatusPatch
 from workflows.reconcile.verdict import Outcome, Verdict
 
-ORDER = OrderSeen(uid="u", generation=1, resource_version="1", plane_key="openstack/cp")
+ORDER = ObservedOrder(uid="u", generation=1, resource_version="1", plane_key="openstack/cp")
 READY = Verdict(type="ProjectReady", status=True, reason="ProjectProvisioned", message="")
 REFUSED = Verdict(type="ProjectReady", status=False, reason="NamespaceNotAssigned", message="")
 
@@ -36,11 +36,11 @@ REFUSED = Verdict(type="ProjectReady", status=False, reason="NamespaceNotAssigne
 class Steps:
     """Results of `admit`, one per reconciliation."""
 
-    def __init__(self, answers: Sequence[Admitted]) -> None:
+    def __init__(self, answers: Sequence[AdmissionResult]) -> None:
         self._answers = list(answers)
 
     @activity.defn(name="admit")
-    async def admit(self, ref: OrderRef) -> Admitted:
+    async def admit(self, ref: OrderRef) -> AdmissionResult:
         return self._answers.pop(0)
 
     @activity.defn(name="report")
@@ -48,11 +48,11 @@ class Steps:
         return True
 
     @activity.defn(name="ask_keystone")
-    async def ask_keystone(self, request: Inspecting) -> Inspected:
+    async def ask_keystone(self, request: InspectionInput) -> InspectionResult:
         return unchanged(request)
 
     @activity.defn(name="settle")
-    async def settle(self, wait: Wait) -> None:
+    async def settle(self, wait: PollInput) -> None:
         raise ApplicationError("waiting", next_retry_delay=timedelta(minutes=1))
 
 
@@ -71,10 +71,10 @@ async def test_reconciliations_are_measured_by_result_and_replays_are_not_measur
     before, queue = measured(), f"passes-{uuid.uuid4().hex[:8]}"
     client = await connect(settings_for(temporal_env), identity=queue, runtime=told.telemetry.runtime)
     steps = Steps([
-        Admitted(state=State.PRESENT, order=ORDER, refused=(REFUSED,)),
-        Admitted(state=State.PRESENT, order=ORDER, found=Outcome(verdicts=(READY,))),
-        Admitted(state=State.PRESENT, order=ORDER, trouble="the API server is away"),
-        Admitted(state=State.GONE),
+        AdmissionResult(state=LifecycleState.PRESENT, order=ORDER, refused=(REFUSED,)),
+        AdmissionResult(state=LifecycleState.PRESENT, order=ORDER, found=Outcome(verdicts=(READY,))),
+        AdmissionResult(state=LifecycleState.PRESENT, order=ORDER, trouble="the API server is away"),
+        AdmissionResult(state=LifecycleState.GONE),
     ])  # fmt: skip
     settings = WorkerSettings.model_validate({"task_queue": queue})
     activities = [steps.admit, steps.ask_keystone, steps.report, steps.settle]

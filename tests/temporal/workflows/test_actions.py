@@ -21,7 +21,7 @@ from tests.support.flows.world import FakeWorld, waiting
 from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import KORC_PROJECT
-from workflows.reconcile.decision import Act, Write
+from workflows.reconcile.decision import Write, WriteOperation
 from workflows.run import loop
 from workflows.run.loop import LONG_HISTORY
 
@@ -60,7 +60,7 @@ def world_in(state: str) -> FakeWorld:
     if state == "waits-on-target":
         world.find = waiting("K-ORC")
     if state == "collides":
-        probe = Write(act=Act.CREATE, kind=KORC_PROJECT, name="probe")
+        probe = Write(act=WriteOperation.CREATE, kind=KORC_PROJECT, name="probe")
         world.find = replace(waiting("taken", reason="ProjectCollision"), writes=(probe,))
     if state == "refused":
         world.find = ClusterError("applying Project", 422, "Invalid", "the name is too long")

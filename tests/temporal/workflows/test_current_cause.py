@@ -11,13 +11,13 @@ from worker.cli.orders import order_of
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystone import membership
 from workflows.keystoneproject import reasons
-from workflows.reconcile.payloads import Remains
+from workflows.reconcile.payloads import RemovalOutcome
 from workflows.reconcile.verdict import not_ready
 from workflows.run import search
 from workflows.run.state import RunState
 
 HELD = not_ready(reasons.PROJECT_READY, membership.REFERENCED_BY_ASSIGNMENTS, "Deletion waits: 'grant'", 180)
-CAUSES: dict[str, Remains | Exception] = {
+CAUSES: dict[str, RemovalOutcome | Exception] = {
     "child": FakeWorld.left("a child to be gone"),
     "right": ClusterError("deleting Project", 403, "Forbidden", "no right"),
 }
@@ -26,7 +26,7 @@ CAUSES: dict[str, Remains | Exception] = {
 @pytest.mark.parametrize("cause", CAUSES)
 async def test_deletion_hold_is_no_longer_reported_once_it_is_lifted(serve: Serve, cause: str) -> None:
     world = FakeWorld(f"lifted-{cause}")
-    world.remove = Remains(held=(HELD,))
+    world.remove = RemovalOutcome(held=(HELD,))
     async with serve(world) as flow:
         world.delete()
         await flow.send_signal(run_state=RunState())
@@ -41,7 +41,7 @@ async def test_deletion_hold_is_no_longer_reported_once_it_is_lifted(serve: Serv
         assert cause in explained.message
         assert "grant" not in explained.message + await flow.details()
         assert (await flow.handle.describe()).typed_search_attributes.get(search.REASON) == "Deleting"
-        world.remove = Remains(held=(HELD,))
+        world.remove = RemovalOutcome(held=(HELD,))
         await flow.resync_now()
         assert world.condition("ProjectReady")["reason"] == HELD.reason
 

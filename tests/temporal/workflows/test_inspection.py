@@ -6,7 +6,7 @@ from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld
 from tests.support.flows.world import FakeWorld, slow_answer, unchanged
 from tests.temporal.workflows.test_annotations import RESYNC, reconciled
-from workflows.reconcile.inspecting import Inspected, Inspecting
+from workflows.reconcile.inspection_payloads import InspectionInput, InspectionResult
 
 
 async def test_only_a_resync_checks_keystone_for_manual_changes_and_it_returns_the_result(serve: Serve) -> None:
@@ -23,8 +23,8 @@ async def test_only_a_resync_checks_keystone_for_manual_changes_and_it_returns_t
 
 
 async def test_postponed_resync_stays_pending_until_keystone_has_been_checked(serve: Serve) -> None:
-    def postponed(request: Inspecting) -> Inspected:
-        return Inspected(verdicts=request.verdicts, state=request.state)
+    def postponed(request: InspectionInput) -> InspectionResult:
+        return InspectionResult(verdicts=request.verdicts, state=request.state)
 
     world = FakeWorld("postponed")
     world.inspect = postponed

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from temporalio.client import WorkflowUpdateFailedError
 
-from activities.step.options import Options
+from activities.step.options import StepOptions
 from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld, RotationWorld, TenantWorld, UserWorld, VhostWorld
@@ -119,7 +119,7 @@ async def test_credentialrotation_is_polled_only_while_it_waits(serve: Serve) ->
 
 
 async def test_poll_interval_on_a_target_cluster_follows_the_setting(serve: Serve, monkeypatch) -> None:
-    monkeypatch.setattr(Dictated, "options", Options(target_check=3600))
+    monkeypatch.setattr(Dictated, "options", StepOptions(target_check=3600))
     world = UserWorld("seldom", cluster="edge-1")
     async with serve(world) as flow:
         await flow.send_signal()

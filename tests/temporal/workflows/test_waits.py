@@ -19,7 +19,7 @@ from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.keystoneproject.decide import decide
 from workflows.reconcile import payloads
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 from workflows.run.state import RunState
 
 PLANES = CONTROL_PLANE.plural
@@ -197,7 +197,7 @@ async def test_day_old_error_is_retried_every_half_hour_until_the_order_is_edite
 async def test_reserved_name_is_polled_every_ten_minutes(serve: Serve, cluster: str) -> None:
     world = FakeWorld("reserved", cluster=cluster)
     spec = KeystoneProjectSpec(control_plane_ref={"name": "cp"}, project_name="service-Nova")
-    world.find = decide(world.ref, spec, things.plane(), Seen(now=things.NOW))
+    world.find = decide(world.ref, spec, things.plane(), Observed(now=things.NOW))
     async with serve(world) as flow:
         await flow.send_signal()
         for times in (1, 2, 3):

@@ -19,7 +19,7 @@ from activities.clients.kube.clusters import connect_management, connect_target
 from activities.clients.openbao.sessions import OpenBao
 from tests.support.fakes.scripted_openbao import NAME
 from worker.cli import kubeconfig
-from workflows.api.openbao import Bao
+from workflows.api.openbao import OpenBaoAddress
 
 WRITES = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TMPFILE
 
@@ -47,7 +47,7 @@ async def main(moment: str, given: dict[str, str]) -> None:
     match moment:
         case "key" | "login" | "session":
             bao = OpenBao(Path(given["token_file"]))
-            async with bao.session(Bao(server=given["server"]), pair, time.monotonic() + 60) as session:
+            async with bao.session(OpenBaoAddress(server=given["server"]), pair, time.monotonic() + 60) as session:
                 await session.read_role(NAME)
                 stand_still()
         case "target's key":

@@ -19,14 +19,14 @@ from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
 from activities.clients.kube.reads import SharedReads
 from activities.clients.openbao.sessions import OpenBao
-from activities.projection.errors import Moved
+from activities.projection.errors import StepObsolete
 from activities.projection.guard import WriteGuard
 from tests.support import clock
 from tests.support.runner import Runner
 from workflows.api.controlplane import PAUSED, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, Kind
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import STEP_DEADLINE, OrderSeen, StepInput
+from workflows.reconcile.payloads import STEP_DEADLINE, ObservedOrder, StepInput
 
 SLOW = 0.3
 
@@ -50,7 +50,7 @@ class SlowClusters:
 
 def inputs(kind: str) -> StepInput:
     ref = OrderRef(kind=kind, cluster="" if kind == "KeystoneService" else "edge", namespace="team-a", name="o")
-    order = OrderSeen(uid="u", generation=1, plane_key="openstack/cp", spec={"account": {"userName": "u"}})
+    order = ObservedOrder(uid="u", generation=1, plane_key="openstack/cp", spec={"account": {"userName": "u"}})
     return StepInput(ref=ref, order=order, plane=PLANE)
 
 
@@ -137,7 +137,7 @@ async def test_guard_blocks_writes_after_consent_is_withdrawn_except_in_teardown
 ) -> None:
     """A retry may run minutes after the reconciliation was admitted."""
     await lifted(made, consents)
-    with pytest.raises(Moved, match="can no longer be reconciled"):
+    with pytest.raises(StepObsolete, match="can no longer be reconciled"):
         await lifted(made, now)
     await lifted(made, now, deleting=True)
 
@@ -149,7 +149,7 @@ async def test_nothing_is_written_for_a_spec_that_was_edited_while_the_step_wait
         WriteGuard, cast(Cluster, cluster), KEYSTONE_SERVICE, inputs("KeystoneService").ref, "u", deleting=False
     )
     await guard(generation=2, begun=time.monotonic()).check()
-    with pytest.raises(Moved, match="has changed"):
+    with pytest.raises(StepObsolete, match="has changed"):
         await guard(generation=1, begun=time.monotonic()).check()
 
 
@@ -160,7 +160,7 @@ async def test_step_for_an_earlier_rotate_now_writes_nothing(request_now, is_obs
     runner = Runner(SimpleNamespace(management=cluster, get=AsyncMock(return_value=cluster)))
     usual = inputs("MariaDBDatabase")
     revoking = usual.model_copy(update={"order": usual.order.model_copy(update={"replaces": "u/1", "revokes": True})})
-    with pytest.raises(Moved, match="newer rotation request") if is_obsolete else nullcontext():
+    with pytest.raises(StepObsolete, match="newer rotation request") if is_obsolete else nullcontext():
         await (await runner._writing(revoking)).guard.check()
     await (await runner._writing(usual)).guard.check()
 
@@ -172,11 +172,11 @@ async def test_step_writes_nothing_for_a_deleted_order_and_a_removal_nothing_for
     ref = inputs("KeystoneService").ref
     guard = partial(WriteGuard, cluster, KEYSTONE_SERVICE, ref, "u", generation=1, begun=time.monotonic())
     await guard(deleting=is_deleted).check()
-    with pytest.raises(Moved):
+    with pytest.raises(StepObsolete):
         await guard(deleting=not is_deleted).check()
 
 
 async def test_retried_removal_writes_nothing_once_the_plane_is_paused() -> None:
     paused = {**_ASSIGNED, "metadata": {**_ASSIGNED["metadata"], "annotations": {PAUSED: "true"}}}
-    with pytest.raises(Moved, match="paused"):
+    with pytest.raises(StepObsolete, match="paused"):
         await lifted("MariaDBDatabase", paused, deleting=True)

@@ -6,7 +6,7 @@ import pytest
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
 from activities.clients.errors import ClusterError
-from activities.projection.errors import Moved
+from activities.projection.errors import StepObsolete
 from activities.step.errors import at_boundary
 from activities.step.instrument import instrument
 from tests.support.metrics import DURATION, ERRORS, Change, read
@@ -53,7 +53,7 @@ def test_step_error_is_counted_under_its_step_and_condition_labels(told: Told, b
 
 
 @pytest.mark.parametrize(
-    "error", [Moved("gone"), ApplicationError("waiting", category=ApplicationErrorCategory.BENIGN), None]
+    "error", [StepObsolete("gone"), ApplicationError("waiting", category=ApplicationErrorCategory.BENIGN), None]
 )
 def test_expected_outcomes_are_timed_but_not_counted_as_errors(told: Told, error: Exception | None) -> None:
     change = Change(told)
@@ -61,7 +61,7 @@ def test_expected_outcomes_are_timed_but_not_counted_as_errors(told: Told, error
         with instrument(DECLARED["KeystoneProjectProvision"]):
             if error:
                 raise error
-    except (Moved, ApplicationError):
+    except (StepObsolete, ApplicationError):
         pass
     assert change.errors == 0
     assert change(f"{DURATION}_count", sub_reconciler="KeystoneProjectProvision") == 1

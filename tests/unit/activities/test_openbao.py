@@ -22,7 +22,7 @@ import pytest
 from opentelemetry import trace
 from prometheus_client.parser import text_string_to_metric_families
 
-from activities.clients.errors import OpenBaoError, UsersStay
+from activities.clients.errors import OpenBaoError, UsersNotRevoked
 from activities.clients.openbao.connection import _describe_cause, tls
 from activities.clients.openbao.sessions import OpenBao
 from deploy.local.authority import authority
@@ -40,7 +40,7 @@ from tests.support.fakes.scripted_openbao import (
     serving,
 )
 from tests.support.telemetry import Told
-from workflows.api.openbao import Bao
+from workflows.api.openbao import OpenBaoAddress
 from workflows.mariadbdatabase.schema import create_script
 from workflows.mariadbdatabase.users import role
 
@@ -87,7 +87,7 @@ async def test_requests_are_counted_by_method_and_status_code(
     before = counted()
     server.answer(f"GET {ROLE}", 503, {"errors": ["Vault is sealed"]})
     await refusal(client, server)
-    await refusal(client, server, bao=Bao(server="https://127.0.0.1:9"))
+    await refusal(client, server, bao=OpenBaoAddress(server="https://127.0.0.1:9"))
     assert counted() - before == Counter(
         {("POST", "200"): 1, ("GET", "503"): 1, ("POST", "204"): 1, ("POST", "none"): 1}
     )
@@ -245,7 +245,7 @@ async def test_failed_revocation_raises_a_transient_error(server: ScriptedOpenBa
     path = f"/v1/sys/leases/revoke-prefix/database/mariadb/creds/{NAME}"
     server.answer(f"POST {path}", 400, {"errors": ["failed to revoke: dial tcp: connect: connection refused"]})
     async with client.session(server.bao, server.pair, soon()) as session:
-        with pytest.raises(UsersStay, match="connection refused") as caught:
+        with pytest.raises(UsersNotRevoked, match="connection refused") as caught:
             await session.revoke(NAME)
     assert caught.value.transient
 
@@ -403,7 +403,7 @@ async def test_unknown_ca_wrong_host_name_and_plain_http_are_refused(
         assert "certificate verify failed" in str(error)
         assert not error.untrusted, "another certificate of the authority's would not help"
         assert other_host.asked == []
-    error = await refusal(client, server, bao=Bao(server=f"http://127.0.0.1:{server.port}"))
+    error = await refusal(client, server, bao=OpenBaoAddress(server=f"http://127.0.0.1:{server.port}"))
     assert "must use https://" in str(error)
     assert server.asked == []
 
@@ -431,7 +431,7 @@ async def test_refused_connection_and_unresponsive_server_fail_within_the_deadli
 ) -> None:
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
-        nobody = Bao(server=f"https://127.0.0.1:{free.getsockname()[1]}")
+        nobody = OpenBaoAddress(server=f"https://127.0.0.1:{free.getsockname()[1]}")
     error = await refusal(client, server, bao=nobody)
     assert "Connection refused" in str(error)
     assert error.transient
@@ -465,7 +465,7 @@ async def test_expired_client_certificate_is_reported_as_a_transient_error(
 
 async def test_connection_closed_during_the_handshake_names_the_seal(server: ScriptedOpenBao, client: OpenBao) -> None:
     async with proxy_without_backend() as url:
-        error = await refusal(client, server, bao=Bao(server=url))
+        error = await refusal(client, server, bao=OpenBaoAddress(server=url))
     assert "sealed or down behind a proxy" in str(error)
     assert (error.transient, error.untrusted) == (True, False)
 

@@ -11,10 +11,10 @@ import pytest
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from activities.clients.kube.clusters import Clusters, Registration, Unregistered
+from activities.clients.kube.clusters import Clusters, Registration, UnregisteredCluster
+from activities.orders.activities import OrderActivities
 from activities.orders.cluster_names import AnotherName, ClusterNames
 from activities.orders.lockouts import LockoutReader
-from activities.orders.shared import Orders
 from tests.support.fakes.apiserver import FakeApiServer
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, Kind
@@ -22,11 +22,11 @@ from workflows.api.lockout import Lockout
 from workflows.keystoneproject import manifests
 from workflows.reconcile.naming import claim_name, ownership_labels
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.payloads import ObservedOrder
 from workflows.registry import REGISTRY
 
 CLAIM = claim_name("openstack/cp", "Project", "Default", "reporting")
-SEEN = OrderSeen(
+SEEN = ObservedOrder(
     uid="u1",
     plane_key="openstack/cp",
     finalized=True,
@@ -76,7 +76,7 @@ class Known:
 
     async def registration(self, name: str) -> Object:
         if name not in self.clusters:
-            raise Unregistered(name)
+            raise UnregisteredCluster(name)
         listed = self._namespaces.get(name)
         return {"data": {"namespaces": base64.b64encode(listed.encode()).decode()} if listed else {}}
 
@@ -118,7 +118,7 @@ async def test_unreachable_or_differently_scoped_registration_does_not_count_as_
     assert dead.gets == 1
 
 
-async def located(known: Known, cluster: str, order: OrderSeen = SEEN) -> OrderRef:
+async def located(known: Known, cluster: str, order: ObservedOrder = SEEN) -> OrderRef:
     return await names_of(known).locate_children(ref(cluster), order, None, transfer_claim=True)
 
 
@@ -141,7 +141,7 @@ async def test_paused_order_does_not_take_over_the_claim_of_a_former_cluster_nam
     known.claimed(ref("edge-1"))
     activities = SimpleNamespace(_cluster_names=names_of(known))
     paused = SimpleNamespace(order=SEEN.model_copy(update={"paused": "by a person"}), plane=None)
-    assert (await Orders._locate_children(activities, ref("renamed"), paused)).made_on == "edge-1"
+    assert (await OrderActivities._locate_children(activities, ref("renamed"), paused)).made_on == "edge-1"
     assert known.management.patches == []
 
 
@@ -190,4 +190,4 @@ async def test_a_lockout_holds_under_every_name_of_its_cluster_also_for_a_new_or
     paused = SEEN.model_copy(update={"paused": "by its annotation"})
     assert bool(await lockouts.of(ref("renamed"), paused, plane)) is holds
     new = ref("renamed").model_copy(update={"name": "new"})
-    assert bool(await lockouts.of(new, OrderSeen(uid="u3", plane_key="openstack/cp"), plane)) is holds
+    assert bool(await lockouts.of(new, ObservedOrder(uid="u3", plane_key="openstack/cp"), plane)) is holds

@@ -12,7 +12,7 @@ from aiohttp import ServerDisconnectedError, web
 from opentelemetry import trace
 from temporalio.testing import ActivityEnvironment
 
-from activities.clients.errors import Failure
+from activities.clients.errors import StepError
 from activities.clients.openbao.sessions import OpenBao
 from activities.clients.spans import request_span
 from tests.support.fakes import scripted_apiserver, scripted_openbao
@@ -23,7 +23,7 @@ from workflows.api.openbao import TAKEN
 
 async def spans_of_a_step(told, request):
     async def step():
-        with trace.get_tracer("test").start_as_current_span("step"), suppress(Failure):
+        with trace.get_tracer("test").start_as_current_span("step"), suppress(StepError):
             await request()
 
     environment = ActivityEnvironment()

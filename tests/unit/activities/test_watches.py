@@ -10,7 +10,7 @@ import pytest
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube import watches
-from activities.clients.kube.watches import Event, Watches
+from activities.clients.kube.watches import Event, SharedWatches
 from tests.support import clock
 from workflows.api.kinds import KORC_PROJECT, KORC_USER, Kind
 
@@ -58,8 +58,8 @@ def server() -> Server:
 
 @pytest.fixture
 @asynccontextmanager
-async def shared(server: Server) -> AsyncIterator[Watches]:
-    shared = Watches(server.watch)
+async def shared(server: Server) -> AsyncIterator[SharedWatches]:
+    shared = SharedWatches(server.watch)
     yield shared
     await shared.close()
     assert server.open == []
@@ -76,7 +76,7 @@ class Listener:
 
 
 @clock.virtual
-async def test_subscribers_of_one_kind_and_namespace_share_a_watch(server: Server, shared: Watches) -> None:
+async def test_subscribers_of_one_kind_and_namespace_share_a_watch(server: Server, shared: SharedWatches) -> None:
     one, other, elsewhere = Listener(), Listener(), Listener()
     shared.subscribe(*PLACE, "10", one)
     shared.subscribe(*PLACE, "10", other)
@@ -87,7 +87,9 @@ async def test_subscribers_of_one_kind_and_namespace_share_a_watch(server: Serve
 
 
 @clock.virtual
-async def test_subscriber_gets_only_events_after_its_own_resource_version(server: Server, shared: Watches) -> None:
+async def test_subscriber_gets_only_events_after_its_own_resource_version(
+    server: Server, shared: SharedWatches
+) -> None:
     """The object may have changed since the step's write, and the watch may lag behind that write."""
     early, late, ahead = Listener(), Listener(), Listener()
     shared.subscribe(*PLACE, "10", early)
@@ -101,7 +103,7 @@ async def test_subscriber_gets_only_events_after_its_own_resource_version(server
 
 @clock.virtual
 async def test_subscriber_with_a_version_older_than_the_buffer_opens_another_watch(
-    server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
+    server: Server, shared: SharedWatches, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watches, "_REMEMBERED", 2)
     one, older, after = Listener(), Listener(), Listener()
@@ -117,7 +119,7 @@ async def test_subscriber_with_a_version_older_than_the_buffer_opens_another_wat
 
 @clock.virtual
 async def test_unused_watch_is_kept_briefly_for_reuse_and_then_closed(
-    server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
+    server: Server, shared: SharedWatches, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watches, "KEPT_SECONDS", 0.1)
     gone, heard = Listener(), Listener()
@@ -133,7 +135,7 @@ async def test_unused_watch_is_kept_briefly_for_reuse_and_then_closed(
 
 @clock.virtual
 async def test_subscribers_keep_getting_events_after_a_watch_fails(
-    server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
+    server: Server, shared: SharedWatches, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watches, "_PAUSE_SECONDS", 0)
     before, after = Listener(), Listener()
@@ -147,7 +149,7 @@ async def test_subscribers_keep_getting_events_after_a_watch_fails(
 
 
 @clock.virtual
-async def test_failing_subscriber_does_not_affect_other_subscribers(server: Server, shared: Watches) -> None:
+async def test_failing_subscriber_does_not_affect_other_subscribers(server: Server, shared: SharedWatches) -> None:
     def fails(_: Event) -> None:
         raise ValueError("an object like no other")
 
@@ -160,7 +162,7 @@ async def test_failing_subscriber_does_not_affect_other_subscribers(server: Serv
 
 @clock.virtual
 async def test_a_silent_watch_is_reopened_only_while_it_is_used(
-    server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
+    server: Server, shared: SharedWatches, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watches, "_SILENT_SECONDS", 0.01)
     monkeypatch.setattr(watches, "_PAUSE_SECONDS", 0)
@@ -177,7 +179,7 @@ async def test_a_silent_watch_is_reopened_only_while_it_is_used(
 
 @clock.virtual
 async def test_unused_watches_beyond_the_limit_are_closed(
-    server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
+    server: Server, shared: SharedWatches, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watches, "_MOST_UNUSED", 2)
     shared.subscribe(*PLACE, "10", Listener())

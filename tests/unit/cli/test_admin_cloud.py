@@ -12,9 +12,9 @@ from aiohttp.test_utils import RawTestServer
 from openstack.config import loader
 
 from deploy.local.authority import authority, issue
-from worker.cli.errors import NotDone
-from worker.cli.keystone import authority as bundles
-from worker.cli.keystone import config, login, stored
+from worker.cli.errors import CommandError
+from worker.cli.keystone import ca_bundle as bundles
+from worker.cli.keystone import config, login, stored_credential
 
 pytestmark = pytest.mark.filterwarnings("ignore:Support for InfluxDB")
 AUTH = {"auth_url": "https://keystone.example.org/v3", "username": "root", "password": "s3cret", "project_name": "ops"}
@@ -67,7 +67,7 @@ def unquoted(password):
 def test_unusable_settings_are_refused_with_the_cause_and_without_the_password(file, text, cause):
     if text is not None:
         file.write_text(text)
-    with pytest.raises(NotDone) as refused:
+    with pytest.raises(CommandError) as refused:
         config.load(None)
     assert cause in str(refused.value)
     assert "s3cret" not in str(refused.value)
@@ -75,7 +75,7 @@ def test_unusable_settings_are_refused_with_the_cause_and_without_the_password(f
 
 def test_error_for_an_unknown_cloud_lists_the_known_clouds(file):
     file.write_text(one())
-    with pytest.raises(NotDone, match=r"there is no cloud 'other': .* has mine"):
+    with pytest.raises(CommandError, match=r"there is no cloud 'other': .* has mine"):
         config.load("other")
 
 
@@ -128,7 +128,7 @@ def test_the_ca_is_found_in_the_order_of_openstacksdk(file, tmp_path, monkeypatc
 
 def test_unknown_cloud_beside_an_openrc_advises_leaving_the_option_out(file, monkeypatch):
     monkeypatch.setenv("OS_AUTH_URL", AUTH["auth_url"])
-    with pytest.raises(NotDone, match="omit --os-cloud"):
+    with pytest.raises(CommandError, match="omit --os-cloud"):
         config.load("admin")
 
 
@@ -152,7 +152,7 @@ async def test_refused_login_names_its_cause(file, monkeypatch, user, answer, en
     monkeypatch.setenv("OS_USERNAME", user)
     async with RawTestServer(refuse) as keystone:
         file.write_text(one({"auth_url": str(keystone.make_url("/v3"))}))
-        with pytest.raises(login.Refused) as refused:
+        with pytest.raises(login.LoginRejected) as refused:
             await asyncio.to_thread(login.connect, config.load("mine"))
     assert refused.value.message.endswith(ending)
 
@@ -163,7 +163,7 @@ async def test_os_cacert_is_not_suggested_for_a_credential_from_a_secret(file, t
     tls.load_cert_chain(pair.certificate, pair.key)
     async with await asyncio.get_running_loop().create_server(asyncio.Protocol, "127.0.0.1", 0, ssl=tls) as server:
         file.write_text(one({"auth_url": f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}/v3"}))
-        with stored.cloud_in({"clouds.yaml": b64encode(file.read_bytes())}, "mine") as from_secret:
+        with stored_credential.cloud_in({"clouds.yaml": b64encode(file.read_bytes())}, "mine") as from_secret:
             for cloud, advice in ((config.load("mine"), "set OS_CACERT"), (from_secret, "the Secret's cacert")):
-                with pytest.raises(NotDone, match=f"is not trusted .*: {advice}"):
+                with pytest.raises(CommandError, match=f"is not trusted .*: {advice}"):
                     await asyncio.to_thread(login.connect, cloud)

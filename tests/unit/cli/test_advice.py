@@ -7,15 +7,15 @@ from types import SimpleNamespace
 import pytest
 
 from worker.cli import lookup
-from worker.cli.arguments import Goal, OrderName, Selection
+from worker.cli.arguments import OrderName, Selection, WaitGoal
+from worker.cli.clients import settings
 from worker.cli.doctor.plane import planes
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from worker.cli.explain.remedies import chapters, remedy
 from worker.cli.listing import selecting
-from worker.cli.orders import Listed, Unread
+from worker.cli.orders import FailedList, OrderList
 from worker.cli.plane import assign
-from worker.cli.plane.consents import Change, Effect
-from worker.cli.reach import settings
+from worker.cli.plane.assignment_editor import Change, EditEffect
 from worker.cli.waiting import wait
 from workflows.api.controlplane import ControlPlane
 from workflows.api.requests import ROTATE
@@ -37,7 +37,7 @@ async def wait_for_users(monkeypatch, names, condition, generation=1, annotation
     monkeypatch.setattr(lookup, "home", home)
     reach = SimpleNamespace(registry=REGISTRY, kinds=REGISTRY.resources)
     named = [OrderName(kind="KeystoneUser", cluster="", namespace="shop", name=name) for name in names]
-    return await wait.run(reach, named=named, goal=Goal("Ready"), timeout=0.4, output="text")
+    return await wait.run(reach, named=named, goal=WaitGoal("Ready"), timeout=0.4, output="text")
 
 
 @pytest.mark.parametrize(
@@ -51,7 +51,7 @@ async def test_wait_succeeds_and_warns_while_a_rotation_waits(monkeypatch, capsy
 
 
 async def test_wait_does_not_repeat_a_common_obstacle_for_each_order(monkeypatch, capsys):
-    with pytest.raises(NotDone) as late:
+    with pytest.raises(CommandError) as late:
         await wait_for_users(monkeypatch, "abcd", {"status": "False", "reason": "Frozen", "message": "no consent"})
     assert capsys.readouterr().err.count("no consent") == 1
     assert ["no consent" in line for line in late.value.lines] == [True, False, False, False]
@@ -61,8 +61,8 @@ async def test_wait_does_not_repeat_a_common_obstacle_for_each_order(monkeypatch
     ("namespace", "advice"), [("", "Use -n"), ("shpo", "in namespace shpo. Check the namespace name")]
 )
 def test_forbidden_list_asks_for_a_namespace_only_if_none_was_given(capsys, namespace, advice):
-    forbidden = Unread(cluster="management", what="keystoneusers", error="403", forbidden=True)
-    selecting.report_unread(Listed(unread=(forbidden,), answered=False), Selection(namespace=namespace), settings())
+    forbidden = FailedList(cluster="management", what="keystoneusers", error="403", forbidden=True)
+    selecting.report_unread(OrderList(unread=(forbidden,), answered=False), Selection(namespace=namespace), settings())
     assert advice in capsys.readouterr().err
 
 
@@ -77,8 +77,8 @@ def plane_with(**spec):
 
 def test_assignment_without_a_role_is_warned_of():
     plane = plane_with(namespaceAssignments=[{"namespace": "a", "allowedRoles": ["member"]}, {"namespace": "b"}])
-    changes = tuple(Change(namespace=name, effect=Effect.ASSIGNED, message="") for name in "ab")
-    edited = assign.Edited(plane=plane.key, changed=True, dry_run=False, changes=changes)
+    changes = tuple(Change(namespace=name, effect=EditEffect.ASSIGNED, message="") for name in "ab")
+    edited = assign.EditResult(plane=plane.key, changed=True, dry_run=False, changes=changes)
     (warning,) = assign._without_roles(edited, plane)
     assert "no role is allowed for b." in warning
 

@@ -14,8 +14,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 
 from deploy.local.authority import LOCAL_NAMES, authority, issue
 from tests.support.command_line import closed_port
-from worker.cli.errors import NotDone
-from worker.cli.keystone.authority import is_public, needed, whole
+from worker.cli.errors import CommandError
+from worker.cli.keystone.ca_bundle import is_public, needed, whole
 
 TRUST_STORE = Path(requests.certs.where()).read_text()
 
@@ -87,7 +87,7 @@ def test_small_bundle_is_kept_whole_if_the_catalogs_address_is_unreachable(tmp_p
         assert needed(small, login, f"https://{address}").pem == pem(inner, outer)
         assert needed(large, login, f"https://{address}").pem == pem(inner)
     assert capsys.readouterr().err.count(address) == 2
-    with pytest.raises(NotDone, match="at most 128 KiB"):
+    with pytest.raises(CommandError, match="at most 128 KiB"):
         whole(large)
 
 

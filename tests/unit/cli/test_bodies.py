@@ -2,8 +2,8 @@
 
 import pytest
 
-from worker.cli.bodies import readable
 from worker.cli.errors import plain
+from worker.cli.response_bodies import readable
 
 BEFORE = "Expected HTTP response code [201] when accessing [POST https://keystone/v3/users], but got 400 instead: "
 

@@ -21,7 +21,7 @@ from worker.cli.doctor.orders import expiring
 from worker.cli.explain import printing, report
 from worker.cli.orders import Order, order_of
 from worker.cli.plane import assign
-from worker.cli.plane.consents import Change, Effect
+from worker.cli.plane.assignment_editor import Change, EditEffect
 from workflows.api.kinds import LEASE
 from workflows.api.lockout import Lockout
 from workflows.reconcile.order import OrderRef
@@ -49,7 +49,7 @@ def explanation(raw: Object) -> str:
     dates = report.delivered_credential(order, KIND)
     out = io.StringIO()
     printing.print_report(
-        Console(file=out, width=300), report.Explained(workflow_id="id", order=order, credential=dates)
+        Console(file=out, width=300), report.ExplainReport(workflow_id="id", order=order, credential=dates)
     )
     return out.getvalue()
 
@@ -133,13 +133,15 @@ async def test_pause_warns_if_a_credential_can_expire(
 @pytest.mark.parametrize(
     ("change", "note"),
     [
-        ({"effect": Effect.UNASSIGNED}, "Their credentials expire: a database password within 48 hours"),
-        ({"effect": Effect.SERVICES_WITHDRAWN}, "Their credentials expire"),
-        ({"effect": Effect.CHANGED, "removed_roles": ["member"]}, "not rotated, so they can expire"),
-        ({"effect": Effect.CHANGED, "removed_projects": ["id"]}, "not rotated, so they can expire"),
+        ({"effect": EditEffect.UNASSIGNED}, "Their credentials expire: a database password within 48 hours"),
+        ({"effect": EditEffect.SERVICES_WITHDRAWN}, "Their credentials expire"),
+        ({"effect": EditEffect.CHANGED, "removed_roles": ["member"]}, "not rotated, so they can expire"),
+        ({"effect": EditEffect.CHANGED, "removed_projects": ["id"]}, "not rotated, so they can expire"),
     ],
 )
 def test_plane_edit_that_stops_rotations_says_that_credentials_expire(change: dict[str, object], note: str) -> None:
     changes = (Change.model_validate({"namespace": "team-a", "message": "", **change}),)
-    (printed,) = assign._consequences(assign.Edited(plane="openstack/cp", changed=True, dry_run=False, changes=changes))
+    (printed,) = assign._consequences(
+        assign.EditResult(plane="openstack/cp", changed=True, dry_run=False, changes=changes)
+    )
     assert note in printed

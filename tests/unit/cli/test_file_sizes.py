@@ -7,16 +7,16 @@ import sys
 
 import pytest
 
-from activities.clients import saved
+from activities.clients import text_files
 from tests import ROOT
 
-LIMIT = saved.MAX_MIB * 2**20
+LIMIT = text_files.MAX_MIB * 2**20
 OPENBAO = "openbao setup-secret-engines --url https://127.0.0.1:1 --cert SMALL --key SMALL"
 OPENRC = {"OS_AUTH_URL": "https://127.0.0.1:1", "OS_USERNAME": "admin", "OS_PASSWORD": "s3cret"}
 
 
 def test_content_up_to_the_limit_is_read():
-    assert len(saved.read_stream(io.BytesIO(bytes(LIMIT)), "input")) == LIMIT
+    assert len(text_files.read_stream(io.BytesIO(bytes(LIMIT)), "input")) == LIMIT
 
 
 @pytest.mark.parametrize(

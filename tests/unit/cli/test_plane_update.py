@@ -17,9 +17,9 @@ from activities.clients.errors import ClusterError
 from deploy.local.authority import authority
 from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli.__main__ import main
+from worker.cli.clients import CliClients
 from worker.cli.keystone import config, login
-from worker.cli.reach import Reach
-from workflows.api import probed
+from workflows.api import probed_login
 from workflows.api.kinds import CONTROL_PLANE, LEASE, SECRET
 
 URL = "https://keystone.example.org/v3"
@@ -29,7 +29,7 @@ DOCUMENT = (
 )
 PASSWORD = config.AdminCloud("https://internal/v3", {"password": "new"}, "", "internal", "")
 APPLICATION_CREDENTIAL = replace(PASSWORD, auth={"application_credential_secret": "new"})
-ADMIN = login.Admin("admin", "u", "Default", "admin", "p", "Default", "default", "RegionOne", {}, "id", False)
+ADMIN = login.AdminIdentity("admin", "u", "Default", "admin", "p", "Default", "default", "RegionOne", {}, "id", False)
 
 
 class Site:
@@ -43,11 +43,11 @@ class Site:
             "korc": {"adminCredential": {"userName": "admin", "projectName": "admin"}},
             "namespaceAssignments": [{"namespace": "books"}],
         }
-        record = probed.ProbedLogin(
+        record = probed_login.ProbedLogin(
             digest="d", keystone_id="admin-role", recorded_at=datetime.now(UTC), has_password=True, region="RegionOne",
             external={}, admin_credential={},
         )  # fmt: skip
-        self.create(LEASE, "mine-probed-login", {"annotations": {probed.RECORD: record.model_dump_json()}})
+        self.create(LEASE, "mine-probed-login", {"annotations": {probed_login.RECORD: record.model_dump_json()}})
 
     def create(self, kind, name, meta=None, **fields):
         asyncio.run(self.api.create(kind, {"metadata": {"namespace": "cloud", "name": name, **(meta or {})}, **fields}))
@@ -76,7 +76,7 @@ def site(monkeypatch):
     async def clusters(_reach):
         return SimpleNamespace(management=site.api)
 
-    monkeypatch.setattr(Reach, "clusters", clusters)
+    monkeypatch.setattr(CliClients, "clusters", clusters)
     monkeypatch.setattr(config, "load", lambda *_: site.cloud)
     monkeypatch.setattr(login, "connect", lambda _cloud: (Mock(), SimpleNamespace(role_ids=site.role_ids)))
     monkeypatch.setattr(login, "admin_of", lambda *_: site.admin)

@@ -12,7 +12,7 @@ from tests.support.stories.databases import Databases
 from tests.support.stories.known import in_memory
 from worker.cli import workloads
 from worker.cli.doctor import versions
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from worker.cli.restore import restore
 from workflows.api.kinds import LEASE
 
@@ -55,7 +55,7 @@ async def test_doctor_warns_of_korcs_drift_detection(story, container, warns):
 async def test_after_restore_refuses_while_korc_has_replicas(story, replicas, pods):
     await deploy_korc(story, replicas)
     await story.admin.patch(DEPLOYMENT, "orc", "manager", {"status": {"replicas": pods}}, sub="status")
-    with pytest.raises(NotDone, match="K-ORC is running: Deployment orc/manager"):
+    with pytest.raises(CommandError, match="K-ORC is running: Deployment orc/manager"):
         await after_restore(story)
     assert await after_restore(story, dry_run=True) == 0
 
@@ -67,7 +67,7 @@ async def test_after_restore_refuses_beside_an_installation_in_another_namespace
     running = asyncio.create_task(after_restore(story))
     await asyncio.sleep(2)
     await story.admin.patch(LEASE, *meta.values(), {"spec": {"renewTime": "later"}})
-    with pytest.raises(NotDone, match="is renewing the Lease elsewhere/"):
+    with pytest.raises(CommandError, match="is renewing the Lease elsewhere/"):
         await running
 
 

@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from worker.cli.selftest.logins import TeamLogin
 
 
@@ -42,5 +42,8 @@ async def test_keystones_refusal_confirms_the_end_of_a_credential():
 
 @pytest.mark.parametrize("status", [401, 404, 503])
 async def test_error_of_a_gateway_confirms_nothing(status):
-    with login_answered_with(status, {}) as login, pytest.raises(NotDone, match=f"could not be confirmed: .* {status}"):
+    with (
+        login_answered_with(status, {}) as login,
+        pytest.raises(CommandError, match=f"could not be confirmed: .* {status}"),
+    ):
         await login.wait_until_refused(0)

@@ -8,9 +8,9 @@ from types import SimpleNamespace
 import pytest
 
 from activities.clients.errors import NotServed
-from worker.cli.doctor.installation import management, rights
+from worker.cli.clients import settings
+from worker.cli.doctor.installation import management, permissions
 from worker.cli.doctor.plane import stores
-from worker.cli.reach import settings
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_USER, KORC_PROJECT, SECRET
 from workflows.api.orders.keystoneservice import KeystoneServiceSpec
@@ -73,7 +73,7 @@ async def test_install_command_keeps_the_operators_namespace_and_the_cluster():
     given = settings(operator_namespace="ops").for_cluster(Path("/my config"), "prod")
     where = "'--kubeconfig=/my config' --context=prod"
     command = f"`c5c3-orders install --operator-namespace ops {where} | kubectl {where} apply --server-side"
-    assert command in (await rights.checks(empty_cluster(), given, "", "admin"))[0].remedy
+    assert command in (await permissions.checks(empty_cluster(), given, "", "admin"))[0].remedy
     assert command in await remedy_for_crd(empty_cluster(), KEYSTONE_USER, given)
     assert "--serve NAMESPACE --operator-namespace ops" in await remedy_for_crd(
         empty_cluster(), CONTROL_PLANE, settings()
@@ -81,10 +81,12 @@ async def test_install_command_keeps_the_operators_namespace_and_the_cluster():
 
 
 async def test_no_command_is_suggested_that_would_unbind_the_operator():
-    in_wrong_namespace = await rights.checks(empty_cluster(), settings(), "", "admin")
+    in_wrong_namespace = await permissions.checks(empty_cluster(), settings(), "", "admin")
     assert "--operator-namespace ops --service-account c5c3-operator" in in_wrong_namespace[0].remedy
     renamed = empty_cluster("c5c3-system", "mine")
-    remedies = [check.remedy for check in (*in_wrong_namespace, *await rights.checks(renamed, settings(), "mine", "a"))]
+    remedies = [
+        check.remedy for check in (*in_wrong_namespace, *await permissions.checks(renamed, settings(), "mine", "a"))
+    ]
     remedies.append(await remedy_for_crd(renamed, KEYSTONE_USER, settings()))
     assert [remedy for remedy in remedies if "kubectl" in remedy] == []
 

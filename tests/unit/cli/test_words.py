@@ -24,12 +24,12 @@ from activities.clients.kube.clusters import BadKubeconfig
 from tests import ROOT
 from worker.cli import kubeconfig, orders, rotations
 from worker.cli.__main__ import main
+from worker.cli.clients import CliClients, settings
 from worker.cli.doctor import doctor
 from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
-from worker.cli.doctor.installation.rights import Right, needed_at_home, needed_on_target
+from worker.cli.doctor.installation.permissions import Permission, needed_at_home, needed_on_target
 from worker.cli.explain import children, printing, remedies, report, runs
 from worker.cli.listing import listing
-from worker.cli.reach import Reach, settings
 from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
 from workflows.reconcile.naming import order_named, ownership_labels
 from workflows.reconcile.order import OrderRef
@@ -85,7 +85,7 @@ def test_age_is_formatted_like_kubectl(seconds: int, text: str) -> None:
 @pytest.mark.parametrize("width", [80, 160, 100_000])
 def test_list_fits_its_width_and_neutralizes_markup_and_escape_codes(width: int) -> None:
     message = "[red]not markup[/] \x1b[31mnot a colour\x07 " + "long " * 60
-    found = orders.Listed(
+    found = orders.OrderList(
         orders=(
             order(
                 ("ProjectReady", "False", "ProjectFailed", message),
@@ -171,7 +171,7 @@ def test_explain_prints_a_remedy_only_for_reasons_whose_message_lacks_one(reason
     explained = report._conditions(order().ref, raw(*conditions))
     out = io.StringIO()
     printing.print_report(
-        Console(file=out), report.Explained(workflow_id="id", order=order(*conditions), conditions=explained)
+        Console(file=out), report.ExplainReport(workflow_id="id", order=order(*conditions), conditions=explained)
     )
     assert out.getvalue().count("What to do") == remedies_shown
     assert all(each.help for each in explained), "JSON has them in any case"
@@ -204,7 +204,7 @@ def test_every_file_in_a_remedy_exists() -> None:
 )
 def test_rotation_times_are_shown_whatever_their_status_fields_are_called(status: Object) -> None:
     out = io.StringIO()
-    found = report.Explained(workflow_id="id", order=order(), credential=rotations.credential_of(status))
+    found = report.ExplainReport(workflow_id="id", order=order(), credential=rotations.credential_of(status))
     printing.print_report(Console(file=out, width=200), found)
     assert re.search(r"generation 3, last rotation 2026-01-01T12.* next rotation 2999\S+ \(in \d+d", out.getvalue())
     assert rotations.credential_of({"projectID": "1"}) is None
@@ -274,7 +274,7 @@ def test_rights_on_a_target_cluster_are_checked_in_the_namespaces_where_they_are
     everywhere = needed_on_target([None], [])
     assert {each.namespace for each in everywhere} == {""}
     assert not [each for each in everywhere if each.resource == "mariadbs"]
-    assert Right("c5c3.io", "keystoneprojects", "list") in everywhere
+    assert Permission("c5c3.io", "keystoneprojects", "list") in everywhere
 
     bound = needed_on_target(["team-a", "team-b"], [])
     assert {each.namespace for each in bound} == {"team-a", "team-b"}
@@ -334,7 +334,7 @@ def test_flags_override_the_environment_and_a_bad_flag_is_a_usage_error(monkeypa
     assert settings(temporal_address=None).temporal_address == "from-the-environment:1"
     told = settings(temporal_address="from-the-flag:2", temporal_namespace="other")
     assert (told.temporal_address, told.temporal_namespace) == ("from-the-flag:2", "other")
-    reach = Reach(REGISTRY, told, None, None, "http://ui:8233/")
+    reach = CliClients(REGISTRY, told, None, None, "http://ui:8233/")
     assert reach.link("KeystoneProject:a/b@c", "r") == (
         "http://ui:8233/namespaces/other/workflows/KeystoneProject%3Aa%2Fb%40c/r/timeline"
     )

@@ -19,7 +19,7 @@ from deploy.local.ports import is_free
 from deploy.openbao.__main__ import main, parser, run
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
 from deploy.openbao.layout import keystone_role
-from workflows.delivery.database_connections import Tenant
+from workflows.delivery.database_connections import DatabaseTenant
 from workflows.mariadbdatabase import users
 
 # The server checks only the format.
@@ -176,7 +176,7 @@ def test_repeated_bootstrap_updates_a_tenants_database_connection_and_keeps_its_
     everything(connection)
     steps = Bootstrap(connection)
     for address in ("127.0.0.1:1", "127.0.0.1:2"):
-        steps.database_tenant(Tenant("openstack", "openstack", address), "s3cret")
+        steps.database_tenant(DatabaseTenant("openstack", "openstack", address), "s3cret")
     client = connection.client()
     config = client.read("database/mariadb/config/keystone-openstack")["data"]
     assert config["allowed_roles"] == ["keystone-openstack", "order.openstack.*"]
@@ -289,7 +289,7 @@ def test_kv_version_1_mount_is_refused(empty: Connection) -> None:
 
 
 def test_bootstrap_keeps_custom_pki_and_database_settings_unless_overwrite_is_set(empty: Connection) -> None:
-    steps, client, tenant = Bootstrap(empty), empty.client(), Tenant("openstack", "openstack", "127.0.0.1:1")
+    steps, client, tenant = Bootstrap(empty), empty.client(), DatabaseTenant("openstack", "openstack", "127.0.0.1:1")
     role, config = (f"database/mariadb/{part}/keystone-openstack" for part in ("roles", "config"))
     steps.secret_engines()
     client.write_data("sys/mounts/pki/tune", data={"max_lease_ttl": "8760h"})

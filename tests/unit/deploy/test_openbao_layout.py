@@ -14,7 +14,7 @@ from deploy.openbao.__main__ import main, parser
 from deploy.openbao.bootstrap import Connection, Reviewer
 from deploy.openbao.kubernetes import Cluster, tenant
 from workflows.api.tenant_store import tenant_store
-from workflows.delivery.database_connections import InvalidSetup, Tenant
+from workflows.delivery.database_connections import DatabaseTenant, InvalidSetup
 
 OWN = "{{identity.entity.aliases.auth_kubernetes_1.metadata.service_account_namespace}}"
 TEXTS = layout.policy_texts("auth_kubernetes_1")
@@ -95,7 +95,7 @@ def test_operators_role_cannot_be_bound_to_all_namespaces() -> None:
 
 
 def test_database_connection_allows_the_roles_of_keystone_and_of_the_planes_orders() -> None:
-    tenant = Tenant("openstack", "identity", "maria.identity.svc:3306", "key_stone")
+    tenant = DatabaseTenant("openstack", "identity", "maria.identity.svc:3306", "key_stone")
     body = tenant.connection("s3cret")
     assert tenant.name == "keystone-identity"
     assert body["allowed_roles"] == ["keystone-identity", "order.openstack.*"]
@@ -202,7 +202,9 @@ def test_missing_database_ca_gives_a_one_line_error(tls: dict[str, Any], said: s
 
 
 def test_underscore_in_a_grant_is_not_a_wildcard() -> None:
-    statements = layout.keystone_role(Tenant("openstack", "openstack", "x:1", "key_stone"))["creation_statements"]
+    statements = layout.keystone_role(DatabaseTenant("openstack", "openstack", "x:1", "key_stone"))[
+        "creation_statements"
+    ]
     assert statements[1] == "GRANT ALL PRIVILEGES ON `key\\_stone`.* TO '{{name}}'@'%';"
 
 

@@ -13,7 +13,7 @@ import pytest
 from tests import ROOT
 from workflows.registry import with_planes
 from workflows.run.display import headline
-from workflows.run.schedule import Result
+from workflows.run.schedule import ReconcileResult
 
 COMPOSED_BY_WORKFLOWS = {
     "declaration/sequence.py": ["{} {}"],
@@ -49,9 +49,9 @@ COMPOSED_BY_WORKFLOWS = {
     "run/rotating.py": ["rotate {}"],
 }
 READ_BACK_FROM_A_STATUS = {
-    "delivery/pending.py": ["has the current credential, which has no backup yet."],
+    "delivery/pending_backup.py": ["has the current credential, which has no backup yet."],
     "keystone/resync/rejection.py": ["Keystone refuses the plane's admin"],
-    "logins/refusal.py": [
+    "logins/rejected_password.py": [
         "The user may be locked out for a while, have no role on the project, or have another password."
     ],
     "mariadbdatabase/servers.py": ["Connections of the revoked logins may stay open"],
@@ -115,8 +115,8 @@ def test_summary_of_every_activity_is_pinned():
 
 
 def test_summary_of_a_status_write_is_not_reworded():
-    assert headline(Result()) == "Ready"
-    assert headline(Result(note="x" * 200)) == "x" * 167 + "…"
+    assert headline(ReconcileResult()) == "Ready"
+    assert headline(ReconcileResult(note="x" * 200)) == "x" * 167 + "…"
 
 
 def test_description_by_which_install_recognizes_our_controlplane_crd_is_not_reworded():

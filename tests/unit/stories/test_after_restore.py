@@ -13,8 +13,8 @@ from tests.support.stories.story import RESTORES, ready
 from tests.support.stories.tenants import reported, roles_of, story_test
 from tests.support.stories.vhosts import Vhosts
 from tests.support.tenants import prefix
-from worker.cli.errors import NotDone
-from worker.cli.restore.report import Changes
+from worker.cli.errors import CommandError
+from worker.cli.restore.report import RepairCounts
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_USER
 
 ID = "c5c3.io/keystone-id"
@@ -73,15 +73,15 @@ async def test_dry_run_writes_nothing_and_a_second_run_has_nothing_to_do(story, 
     before = dict(story.admin.objects)
     planned = await story.after_restore(dry_run=True)
     assert story.admin.objects == before
-    assert (await story.after_restore()).changes == planned.changes != Changes()
-    assert (await story.after_restore()).changes == Changes()
+    assert (await story.after_restore()).changes == planned.changes != RepairCounts()
+    assert (await story.after_restore()).changes == RepairCounts()
     assert all(live.get("spec") == before[place].get("spec") for place, live in story.admin.objects.items())
 
 
 @story_test
 async def test_cluster_that_was_never_restored_only_gets_new_credentials(story):
     await with_service(story)
-    assert (await story.after_restore()).changes == Changes(passwords=2, logins=1, credentials=1)
+    assert (await story.after_restore()).changes == RepairCounts(passwords=2, logins=1, credentials=1)
     await story.rests()
     assert all([ready(await story.world.live(ref)) for ref in (*story.refs("one"), story.service)])
     await story.holds_in_the_end()
@@ -119,7 +119,7 @@ async def test_backup_of_a_revoked_namespace_disables_a_user_that_was_enabled_si
     row(story, "User", "one-user").fields["enabled"] = True
     await story.lose_and_restore(story.all_refs(), status=status)
     await story.after_restore()
-    assert (await story.after_restore()).changes == Changes()
+    assert (await story.after_restore()).changes == RepairCounts()
     for _ in range(2):  # the lockout reads the user, and then wakes K-ORC
         await story.revocations.turn()
         await story.korc.turn()
@@ -176,7 +176,7 @@ async def test_refused_writes_are_listed_and_a_missing_right_ends_the_command(st
     with mock.patch.object(story.admin, "patch", side_effect=Conflict("patching", 409, "Conflict", "it has changed")):
         assert len((await story.after_restore()).failed) == 3
     forbidden = ClusterError("patching", 403, "Forbidden", "no right")
-    with mock.patch.object(story.admin, "patch", side_effect=forbidden), pytest.raises(NotDone, match="no right"):
+    with mock.patch.object(story.admin, "patch", side_effect=forbidden), pytest.raises(CommandError, match="no right"):
         await story.after_restore()
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from activities.clients.errors import ClusterError
-from activities.clients.kube.clusters import REGISTRATION_LABEL, Unregistered
+from activities.clients.kube.clusters import REGISTRATION_LABEL, UnregisteredCluster
 from tests.support.fakes.keystone import DOMAIN
 from tests.support.stories.audited import AuditedTenant
 from tests.support.stories.known import in_memory
@@ -276,7 +276,7 @@ async def test_an_order_keeps_its_children_when_its_cluster_is_renamed(story):
 
     async def get(name):
         if name == "former":
-            raise Unregistered(name)
+            raise UnregisteredCluster(name)
         return story.world.home(name)
 
     story.world.clusters.get = get

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from activities.clients.rabbitmq import Trust
+from activities.clients.rabbitmq import TlsVerification
 from deploy.local.authority import authority, issue
 from tests.support.fakes.rabbitmq import ADMIN
 from tests.support.stories.known import in_memory
@@ -57,7 +57,7 @@ async def test_delivered_ca_is_the_certificates_issuer_and_the_login_uses_it(sto
     host = f"rabbitmq.{story.plane}.svc.cluster.local"
     assert login["transport_url"].endswith(f"@{host}:5671/{story.vhost()}?ssl=true")
     assert login.get("ca.crt", "") == pem(tmp_path, delivered)
-    assert story.broker.logins[-1] == (f"{host}:5671", Trust(pem(tmp_path, delivered), host))
+    assert story.broker.logins[-1] == (f"{host}:5671", TlsVerification(pem(tmp_path, delivered), host))
 
 
 @story_test

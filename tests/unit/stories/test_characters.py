@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.stories.tenants import reported, story_test
-from workflows.keystone.characters import describe_unstorable
+from workflows.keystone.unsupported_characters import describe_unstorable
 
 
 @pytest.mark.parametrize(

@@ -25,7 +25,7 @@ from workflows.api.kinds import (
     SECRET,
 )
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import State
+from workflows.reconcile.payloads import LifecycleState
 
 MARK, ADMIN_MARK = "cobaltcore.c5c3.io/password-generation", "cobaltcore.c5c3.io/admin-password-hash"
 ADMIN = "cp-admin-app-credential"
@@ -182,7 +182,7 @@ async def test_bootstrap_field_rotates_nothing_and_interval_days_field_only_emit
     assert (await story.reads(), await story.user()) == ("NoRotationNeeded", before)
     assert await story.events() == ["ScheduledRotationDeferred"] * 2
     await story.delete_order(story.rotation)
-    assert (await run(story.world.orders.admit, story.rotation)).state is State.GONE
+    assert (await run(story.world.orders.admit, story.rotation)).state is LifecycleState.GONE
 
 
 @pytest.mark.row("CR16")

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.clients.errors import UsersStay
+from activities.clients.errors import UsersNotRevoked
 from tests.support import clock
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.mariadb import Schema
@@ -252,7 +252,7 @@ async def lose_the_lease_of_a_shared_user(story):
 async def test_deletion_removes_nothing_while_the_users_cannot_be_dropped(story):
     await place(story)
     children = await story.ordering.children()
-    story.engine.refuse["revoke"] = UsersStay("failed to revoke entry", 400, transient=True)
+    story.engine.refuse["revoke"] = UsersNotRevoked("failed to revoke entry", 400, transient=True)
     await story.delete("one")
     await story.turns(3, 200)
     assert "Its users cannot be dropped" in await waits_for(story)
@@ -506,7 +506,7 @@ async def test_new_order_does_not_adopt_an_empty_schema_that_mariadb_operator_co
 @in_memory(Databases)
 async def test_schema_is_kept_if_neither_the_plane_nor_a_revocation_is_available(story):
     await place(story)
-    story.engine.refuse["revoke"] = UsersStay("failed to revoke entry", 400, transient=False)
+    story.engine.refuse["revoke"] = UsersNotRevoked("failed to revoke entry", 400, transient=False)
     await story.world.delete_plane()
     await story.delete("one")
     await story.world.torn_down(story.ref("one"))

@@ -91,11 +91,11 @@ async def test_rejected_status_is_not_retried_and_a_kept_finalizer_is_not_logged
     records = []
     handler = logging.Handler()
     handler.emit = records.append
-    logging.getLogger("activities.orders.shared").addHandler(handler)
+    logging.getLogger("activities.orders.activities").addHandler(handler)
     try:
         await run(story.world.orders.release, await story.world.removal(credential))
     finally:
-        logging.getLogger("activities.orders.shared").removeHandler(handler)
+        logging.getLogger("activities.orders.activities").removeHandler(handler)
     assert ["force-deleted" in record.getMessage() for record in records] == [True]
 
 

@@ -10,19 +10,19 @@ from unittest.mock import AsyncMock
 import pytest
 
 from activities.clients.errors import ClusterError
-from activities.lockout.activity import Enforcer
-from activities.lockout.passes import Passes
+from activities.lockout.activity import LockoutEnforcer
+from activities.lockout.passes import LockoutPassRunner
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import roles_of, story_test
 from tests.support.tenants import prefix
 from tests.support.world import run
 from worker.cli import kubeconfig
 from worker.cli.doctor.orders import lockouts as doctor
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from worker.cli.revoke import revoke
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_USER, LEASE
-from workflows.api.lockout import LABELS, REPORT, Lockout, LockoutPhase, Report
+from workflows.api.lockout import LABELS, REPORT, Lockout, LockoutPhase, LockoutReport
 from workflows.keystone.provision.adoption import is_tag
 from workflows.lockout.contract import LeaseRef
 from workflows.lockout.decide import RESTORED_SECONDS
@@ -52,7 +52,7 @@ async def recorded(story):
 
 async def one_pass(story):
     lease = LeaseRef(namespace=story.plane, name=(await recorded(story)).name)
-    await run(Enforcer(story.world.clusters, REGISTRY, Passes(story.world.steps)).enforce, lease)
+    await run(LockoutEnforcer(story.world.clusters, REGISTRY, LockoutPassRunner(story.world.steps)).enforce, lease)
     return await recorded(story)
 
 
@@ -232,7 +232,9 @@ async def test_lockout_lease_forged_in_the_tenants_namespace_is_ignored(story):
 async def test_invented_lockout_in_a_namespace_without_a_plane_counts_only_if_it_is_named(story, capsys):
     now = datetime.now(UTC)
     invented = Lockout(plane_namespace=story.tenant, namespace="team-a", since=now, requested=now).lease()
-    invented["metadata"]["annotations"][REPORT] = Report(requested=now, phase=LockoutPhase.TAKEN, entered=now).text
+    invented["metadata"]["annotations"][REPORT] = LockoutReport(
+        requested=now, phase=LockoutPhase.TAKEN, entered=now
+    ).text
     lease = await story.admin.create(LEASE, invented)
     assert await doctor.checks(story.admin) == []
     assert await followed(story) == 0
@@ -395,12 +397,12 @@ async def test_command_changes_nothing_after_a_typo_or_without_confirmation(stor
         ({"plane": "pc"}, "there is no ControlPlane pc. Available ControlPlanes: openstack/cp"),
         ({"yes": False}, "requires a terminal"),
     ):
-        with pytest.raises(NotDone, match=message):
+        with pytest.raises(CommandError, match=message):
             await command(story, **options)
     terminal = io.StringIO("\ny\n")
     terminal.isatty = lambda: True
     monkeypatch.setattr("sys.stdin", terminal)
-    with pytest.raises(NotDone, match="nothing was changed"):
+    with pytest.raises(CommandError, match="nothing was changed"):
         await command(story, yes=False)
     assert "- KeystoneUser one-user: disable its user" in capsys.readouterr().err
     assert await recorded(story) is None

@@ -12,7 +12,7 @@ from tests.support.stories.tenants import reported
 from tests.support.world import run
 from workflows.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_ROLE, LEASE, SECRET, SECRET_STORE
 from workflows.reconcile.naming import REFERENCE_LEASE
-from workflows.reconcile.payloads import State
+from workflows.reconcile.payloads import LifecycleState
 
 WRITING, READING = "cp-admin-password-cloud", "k-orc-clouds-yaml"
 WORKS = "AdminCredentialReady"
@@ -249,7 +249,7 @@ async def test_managed_planes_and_planes_of_cobaltcore_are_skipped(story, change
     await story.apply_plane()
     await story.admin.patch(CONTROL_PLANE, story.plane, "cp", change)
     before = story.admin.version
-    assert (await run(story.world.orders.admit, story.cp)).state is State.GONE
+    assert (await run(story.world.orders.admit, story.cp)).state is LifecycleState.GONE
     assert story.admin.version == before
 
 

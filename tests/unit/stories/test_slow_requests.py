@@ -11,7 +11,7 @@ from temporalio.exceptions import ApplicationError
 
 from activities.clients.errors import OpenBaoError
 from activities.lockout.passes import _LockoutGuard
-from activities.projection.errors import Moved, StepExpired
+from activities.projection.errors import StepExpired, StepObsolete
 from tests.support import clock
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.databases import Databases
@@ -24,7 +24,7 @@ from tests.unit.stories.test_database_access import connected, credential
 from tests.unit.stories.test_replicated_databases import with_replica
 from tests.unit.stories.test_requests import ORDERS
 from workflows.api.kinds import LEASE
-from workflows.api.lockout import REPORT, Lockout, LockoutPhase, Report
+from workflows.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
 from workflows.api.requests import ROTATE_NOW
 from workflows.mariadbdatabase.servers import MAY_STAY_OPEN
 from workflows.registry import REGISTRY
@@ -278,8 +278,8 @@ async def test_lockout_guard_stops_a_slow_cutoff_once_another_pass_has_finished_
     request = lockout.lockout
     guard = _LockoutGuard(story.admin, request)
     await run(guard.check)
-    report = Report(requested=request.requested, phase=LockoutPhase.RESTORING, entered=request.requested)
+    report = LockoutReport(requested=request.requested, phase=LockoutPhase.RESTORING, entered=request.requested)
     await story.admin.patch(LEASE, story.plane, request.name, {"metadata": {"annotations": {REPORT: report.text}}})
     await asyncio.sleep(8)
-    with pytest.raises(Moved):
+    with pytest.raises(StepObsolete):
         await run(guard.check)

@@ -16,8 +16,8 @@ from tests.support.watcher.objects import Recorder, child, order, plane, ready, 
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.queue.checkpoint import FINGERPRINTS, NAME
-from watcher.queue.rates import Rates
-from watcher.queue.signals import NotAccepted
+from watcher.queue.rates import RateLimits
+from watcher.queue.signals import SignalNotAccepted
 from workflows.registry import REGISTRY
 
 NAMES = "abcdefghijkl"
@@ -40,7 +40,7 @@ async def start(server: ScriptedApiServer, cluster: Cluster, release: str = "1",
     signaller.open = [ref(each["metadata"]["name"], each["metadata"]["namespace"]) for each in server.objects]
     signaller.open += [service() for _ in server.of("keystoneservices").objects]
     engine = Engine(
-        cluster, signaller, "c5c3-clusters", REGISTRY, rates=Rates(cold=1), namespace="own", release=release
+        cluster, signaller, "c5c3-clusters", REGISTRY, rates=RateLimits(cold=1), namespace="own", release=release
     )
     async with running(engine):
         await asyncio.sleep(seconds)
@@ -130,7 +130,7 @@ async def test_runs_that_temporal_has_lost_are_started_within_a_minute(installat
         for lose in (1, len(NAMES)):
             await asyncio.sleep(30)
             signaller.signals.clear()
-            signaller.refusing = NotAccepted("no answer", affects_all=True) if lose == 1 else None
+            signaller.refusing = SignalNotAccepted("no answer", affects_all=True) if lose == 1 else None
             await asyncio.sleep(15)
             lost, signaller.open, signaller.refusing = signaller.open[:lose], signaller.open[lose:], None
             await asyncio.sleep(20)

@@ -11,7 +11,7 @@ from tests.support.fakes.scripted_apiserver import serving
 from tests.support.watcher.objects import Object, order, part, ready, secret, with_condition
 from tests.unit.watcher.test_handler import House
 from tests.unit.watcher.test_planes import plane_with_database
-from watcher.queue.probes import Probes
+from watcher.queue.probes import DependencyProbes
 from workflows.api.kinds import (
     CONTROL_PLANE,
     CREDENTIAL_ROTATION,
@@ -74,7 +74,7 @@ def test_issued_client_certificate_signals_the_waiting_orders() -> None:
 async def test_one_check_that_finds_mariadb_ready_signals_all_orders_that_wait_for_it() -> None:
     house = waiting(MARIADB_DATABASE, "ClusterNotReady")
     async with serving() as (server, cluster):
-        probes = Probes(house.index, {"": cluster}, house._enqueue)
+        probes = DependencyProbes(house.index, {"": cluster}, house._enqueue)
         for status, expected in (("False", ""), ("True", "a b c")):
             server.of("mariadbs").objects = [with_condition(part("mariadb"), "Ready", status)]
             await probes.round()
@@ -92,7 +92,7 @@ async def test_waiting_orders_are_signalled_as_openbao_unseals_and_recovers(tmp_
             server.of("secretstores").objects = [{**part(STORE), "spec": vault}]
             pair = {key: b64encode(value).decode() for key, value in bao.pair.items()}
             server.of("secrets").objects = [{**part(CLIENT), "data": pair}]
-            probes = Probes(house.index, {"": cluster}, house._enqueue)
+            probes = DependencyProbes(house.index, {"": cluster}, house._enqueue)
             for status, expected in ((503, ""), (503, ""), (429, "a b c"), (200, ""), (200, "b")):
                 bao.answer(HEALTH, status, {})
                 await probes.round()
@@ -105,7 +105,7 @@ async def test_waiting_orders_are_signalled_as_openbao_unseals_and_recovers(tmp_
 
 async def test_while_openbao_keeps_refusing_waiting_orders_are_signalled_in_turn_with_backoff() -> None:
     house = waiting(MARIADB_DATABASE, "OpenBaoError")
-    probes = Probes(house.index, {}, house._enqueue)  # without a cluster, OpenBao counts as available
+    probes = DependencyProbes(house.index, {}, house._enqueue)  # without a cluster, OpenBao counts as available
     await probes.round()
     assert signalled(house) == "a b c"
     trials = {}

@@ -35,16 +35,16 @@ from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.events.sources import sources_of
 from watcher.health import Health
-from watcher.informer.stream import Pace
+from watcher.informer.stream import StreamTimings
 from watcher.queue import recovery
-from watcher.queue.rates import Rates
-from watcher.queue.signals import NotAccepted
+from watcher.queue.rates import RateLimits
+from watcher.queue.signals import SignalNotAccepted
 from workflows.api.kinds import Kind
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
-PACE = Pace(silence=0.6, lived_long=0.3, watch=30, first_pause=0.05, longest_pause=0.2, unserved_pause=0.3)
-RATES = Rates(fold=0.02, fold_child=0.02, hold=0, cold=50, first_pause=0.05, longest_pause=0.2)
+PACE = StreamTimings(silence=0.6, lived_long=0.3, watch=30, first_pause=0.05, longest_pause=0.2, unserved_pause=0.3)
+RATES = RateLimits(fold=0.02, fold_child=0.02, hold=0, cold=50, first_pause=0.05, longest_pause=0.2)
 
 
 class Rig:
@@ -94,7 +94,7 @@ async def test_a_cold_start_signals_every_order_and_every_run_whose_order_is_gon
 @pytest.mark.row("T13")
 @clock.virtual
 async def test_orders_written_while_temporal_is_down_are_signalled_afterwards(rig: Rig) -> None:
-    rig.signaller.refusing = NotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
+    rig.signaller.refusing = SignalNotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
     rig.signaller.open = [ref("gone")]
     async with running(rig.engine):
         await until(lambda: rig.server.versions)
@@ -399,8 +399,8 @@ async def test_orders_are_signalled_again_if_a_child_kind_can_be_listed_only_aft
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An order may have become Ready and lost its project meanwhile, which no list would show."""
-    monkeypatch.setattr("watcher.queue.start.HELD_SECONDS", 0.1)
-    monkeypatch.setattr("watcher.queue.start.COMPARED_SECONDS", 0.3)
+    monkeypatch.setattr("watcher.queue.startup_signals.HELD_SECONDS", 0.1)
+    monkeypatch.setattr("watcher.queue.startup_signals.COMPARED_SECONDS", 0.3)
     rig.server.objects = [ready(order("served"))]
     projects = rig.server.of("projects")
     projects.always = lambda: web.Response(status=503)
@@ -452,7 +452,7 @@ async def test_order_whose_run_was_ended_is_signalled_without_an_event(
         await asyncio.sleep(0.5)
         assert len(rig.signaller.signals) == signals
 
-        rig.signaller.refusing = NotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
+        rig.signaller.refusing = SignalNotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
         await asyncio.sleep(0.5)
         assert rig.signaller.tries == signals, "who cannot be asked is not missed"
     assert {rig.signaller.signalled.count(each) for each in (ref("served"), ref("waits"))} == {1}

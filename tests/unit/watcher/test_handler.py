@@ -10,7 +10,7 @@ import pytest
 from tests.support.watcher.objects import Object, child, naming, order, plane, ready, ref, secret, with_condition
 from watcher.events.handler import EventHandler
 from watcher.events.sources import sources_of
-from watcher.index.orders import Index
+from watcher.index.orders import OrderIndex
 from workflows.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_APPLICATION_CREDENTIAL,
@@ -35,7 +35,7 @@ class House:
     """Event handlers of several kinds and clusters with one index, as in a running watcher."""
 
     def __init__(self, registry: Registry = REGISTRY) -> None:
-        self.index = Index(registry)
+        self.index = OrderIndex(registry)
         self.signalled: list[OrderRef] = []
         self.irrelevant_when_ready: list[bool] = []
         self.cold: Sequence[OrderRef] | None = None

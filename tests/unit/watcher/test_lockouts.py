@@ -11,8 +11,8 @@ from tests.support.waiting import until
 from tests.support.watcher.objects import child, order, plane, ready, ref
 from tests.support.watcher.running import running
 from tests.unit.watcher.test_engine import rig  # noqa: F401
-from watcher.queue.signals import NotAccepted
-from workflows.api.lockout import REPORT, Lockout, LockoutPhase, Report
+from watcher.queue.signals import SignalNotAccepted
+from workflows.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
 from workflows.reconcile.order import OrderRef
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
@@ -21,7 +21,7 @@ NOW = datetime(2026, 1, 1, tzinfo=UTC)
 def lease(phase: LockoutPhase | None = None):
     found = Lockout(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW).lease()
     if phase:
-        found["metadata"]["annotations"][REPORT] = Report(requested=NOW, phase=phase, entered=NOW).text
+        found["metadata"]["annotations"][REPORT] = LockoutReport(requested=NOW, phase=phase, entered=NOW).text
     return found
 
 
@@ -54,7 +54,7 @@ async def test_lockout_request_starts_its_run_and_its_phases_signal_the_namespac
 async def test_existing_lockout_is_signalled_after_the_start_as_soon_as_temporal_is_available(rig):  # noqa: F811
     rig.server.of("controlplanes").objects = [plane()]
     rig.server.of("leases").objects = [lease(LockoutPhase.TAKEN)]
-    rig.signaller.refusing = NotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
+    rig.signaller.refusing = SignalNotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
     async with running(rig.engine):
         await asyncio.sleep(2)
         rig.signaller.refusing = None

@@ -13,7 +13,7 @@ from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT as ROLE
 from workflows.api.kinds import KEYSTONE_SERVICE as SERVICE
 from workflows.api.kinds import KEYSTONE_USER as USER
 from workflows.api.kinds import MARIADB_DATABASE as DATABASE
-from workflows.declaration.plane import Awaited
+from workflows.declaration.plane import AwaitedDependency
 from workflows.registry import REGISTRY
 
 COURSE = {"projectRef": {"name": "course"}}
@@ -37,7 +37,7 @@ def account(*, creates):
 
 def collision_reasons(kind):
     awaits = kind.plane.awaits if kind.plane else {}
-    return awaits.get(Awaited.NAME) or awaits.get(Awaited.GRANT)
+    return awaits.get(AwaitedDependency.NAME) or awaits.get(AwaitedDependency.GRANT)
 
 
 def deletion_signals_waiter(deleted, waiting, namespace="team-b", plane="cp"):

@@ -10,7 +10,7 @@ import pytest
 
 from tests.support import clock
 from tests.support.watcher.objects import Recorder, ref
-from watcher.index.orders import Index
+from watcher.index.orders import OrderIndex
 from watcher.queue.stuck import SEARCH_SECONDS, StuckRuns
 from watcher.standalone.server import SILENT_SECONDS, fallen_silent
 from workflows.reconcile.order import OrderRef
@@ -20,7 +20,7 @@ from workflows.registry import REGISTRY
 async def restarts_within(seconds, stuck):
     signaller, restarts = Recorder(), []
     signaller.stuck = stuck
-    runs = StuckRuns(signaller, Index(REGISTRY), lambda each: restarts.append((time.monotonic(), each)))
+    runs = StuckRuns(signaller, OrderIndex(REGISTRY), lambda each: restarts.append((time.monotonic(), each)))
     with pytest.raises(TimeoutError):
         await asyncio.wait_for(runs.run(), seconds)
     return restarts

@@ -15,11 +15,11 @@ from tests.support.watcher.objects import Recorder, child, order, plane, ready, 
 from tests.unit.watcher.test_handler import House
 from watcher.queue.overdue import signal_overdue
 from watcher.queue.resyncs import PeriodicResyncs
-from watcher.queue.signals import NotAccepted
+from watcher.queue.signals import SignalNotAccepted
 from workflows.api import kinds
 from workflows.keystone import findings
 from workflows.keystone.resync.rejection import describe_rejected_admin
-from workflows.logins import refusal
+from workflows.logins import rejected_password
 from workflows.reconcile.times import rfc3339
 from workflows.registry import with_planes
 
@@ -87,7 +87,7 @@ async def test_unready_orders_rotations_and_orders_with_a_rejected_password_are_
     for kind in (kinds.KEYSTONE_PROJECT, kinds.RABBITMQ_VHOST, kinds.CREDENTIAL_ROTATION):
         site.put(ready(order(kind.kind.lower())), kind)
     site.put(with_condition(order("paused"), "Ready", "False", reason="Paused"))
-    site.report("locked", "CredentialMinted", refusal._CAUSES, kinds.KEYSTONE_APPLICATION_CREDENTIAL)
+    site.report("locked", "CredentialMinted", rejected_password._CAUSES, kinds.KEYSTONE_APPLICATION_CREDENTIAL)
     async with site.resyncing():
         assert set(await site.within(2 * PERIOD)) == {"keystoneproject", "rabbitmqvhost"}
 
@@ -162,7 +162,7 @@ async def test_served_control_plane_is_probed_after_a_rejection_and_resumes_the_
 async def test_resync_that_is_due_during_an_outage_of_temporal_is_sent_afterward(caplog):
     site = Site()
     site.put(ready(order()))
-    site.signaller.refusing = NotAccepted("down", affects_all=True)
+    site.signaller.refusing = SignalNotAccepted("down", affects_all=True)
     async with site.resyncing():
         assert not await site.within(PERIOD + 10)
         site.signaller.refusing = None

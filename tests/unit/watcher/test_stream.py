@@ -25,10 +25,10 @@ from tests.support.fakes.scripted_apiserver import (
 )
 from tests.support.waiting import until
 from tests.support.watcher.objects import Object, order
-from watcher.informer.stream import Pace, Stream
+from watcher.informer.stream import Stream, StreamTimings
 from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
 
-QUICK = Pace(silence=0.5, lived_long=0.3, watch=30, first_pause=0.05, longest_pause=0.2, unserved_pause=0.3)
+QUICK = StreamTimings(silence=0.5, lived_long=0.3, watch=30, first_pause=0.05, longest_pause=0.2, unserved_pause=0.3)
 
 
 class Ledger:
@@ -55,7 +55,7 @@ class Rig:
         self.tasks: list[asyncio.Task[None]] = []
         self.target: Cluster | None = None
 
-    def stream(self, pace: Pace = QUICK, cluster: Cluster | None = None) -> Stream:
+    def stream(self, pace: StreamTimings = QUICK, cluster: Cluster | None = None) -> Stream:
         stream = Stream(cluster or self.cluster, KEYSTONE_PROJECT, self.ledger, pace=pace)
         self.run(stream)
         return stream
@@ -116,7 +116,7 @@ async def test_expired_version_response_to_the_watch_request_causes_a_relist(rig
 @clock.virtual
 async def test_repeated_410_is_retried_with_growing_pauses(rig: Rig) -> None:
     rig.server.usual = saying(("ERROR", gone()), then=ended)
-    rig.stream(Pace())
+    rig.stream(StreamTimings())
     await asyncio.sleep(4)
     assert rig.server.listed == 4, "at 0, 0.5, 1.5 and 3.5 s"
 
@@ -125,7 +125,7 @@ async def test_repeated_410_is_retried_with_growing_pauses(rig: Rig) -> None:
 @clock.virtual
 async def test_a_watch_that_ends_at_once_is_begun_again_with_growing_pauses(rig: Rig) -> None:
     rig.server.usual = ended
-    rig.stream(Pace())
+    rig.stream(StreamTimings())
     await asyncio.sleep(4)
     assert len(rig.server.versions) == 4, "at 0, 0.5, 1.5 and 3.5 s"
     assert rig.server.listed == 1
@@ -136,7 +136,7 @@ async def test_a_watch_that_ends_at_once_is_begun_again_with_growing_pauses(rig:
 @clock.virtual
 async def test_unavailable_server_is_retried_with_growing_pauses_until_it_recovers(rig: Rig) -> None:
     rig.server.always = lambda: web.Response(status=503, text="upstream connect error")
-    stream = rig.stream(Pace())
+    stream = rig.stream(StreamTimings())
     await asyncio.sleep(3)
     assert rig.server.listed == 3, "at 0, 0.5 and 1.5 s"
     assert stream.served is None

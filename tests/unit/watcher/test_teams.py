@@ -10,7 +10,7 @@ import pytest
 from tests.support import clock
 from tests.support.watcher.objects import Recorder, order
 from tests.unit.watcher.test_handler import DELETING, House
-from watcher.queue.lingering import signal_blocked
+from watcher.queue.blocked_deletions import signal_blocked
 from watcher.queue.workqueue import WorkQueue
 from workflows.api import kinds
 from workflows.api.requests import RESYNC_REQUESTED, ROTATE_NOW

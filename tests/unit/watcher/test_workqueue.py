@@ -12,19 +12,19 @@ import pytest
 from tests.support import clock
 from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, ref
-from watcher.index.orders import Index
-from watcher.queue.rates import Rates
-from watcher.queue.signals import NotAccepted
+from watcher.index.orders import OrderIndex
+from watcher.queue.rates import RateLimits
+from watcher.queue.signals import SignalNotAccepted
 from watcher.queue.workqueue import WorkQueue
 from workflows.registry import REGISTRY
 
-DOWN = NotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
+DOWN = SignalNotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
 
 
 class Tower:
-    def __init__(self, rates: Rates) -> None:
+    def __init__(self, rates: RateLimits) -> None:
         self.signaller = Recorder()
-        self.index = Index(REGISTRY)
+        self.index = OrderIndex(REGISTRY)
         self.queue = WorkQueue(self.signaller, self.index, rates)
         self.inputs = asyncio.ensure_future(self.queue.run())
 
@@ -32,7 +32,7 @@ class Tower:
 @pytest.fixture
 @asynccontextmanager
 async def tower(request: pytest.FixtureRequest) -> AsyncIterator[Tower]:
-    tower = Tower(getattr(request, "param", Rates(first_pause=0.05, longest_pause=0.2)))
+    tower = Tower(getattr(request, "param", RateLimits(first_pause=0.05, longest_pause=0.2)))
     yield tower
     tower.inputs.cancel()
     await asyncio.wait([tower.inputs])
@@ -56,7 +56,7 @@ async def test_first_event_signals_at_once_and_a_storm_is_coalesced(tower: Tower
     assert times[-1] >= end - 0.01, "the last news is never folded into a ring that had already gone"
 
 
-@pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.4)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(fold=0.05, fold_child=0.4)], indirect=True)
 @clock.virtual
 async def test_child_events_are_coalesced_longer_and_do_not_delay_other_events(tower: Tower) -> None:
     began = time.monotonic()
@@ -77,7 +77,7 @@ async def test_child_events_are_coalesced_longer_and_do_not_delay_other_events(t
     assert not tower.queue.pending
 
 
-@pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.3)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(fold=0.05, fold_child=0.3)], indirect=True)
 @clock.virtual
 async def test_events_that_matter_only_to_unready_orders_are_dropped_if_the_order_becomes_ready(tower: Tower) -> None:
     tower.queue.enqueue([ref(), ref("slow"), ref("both")])
@@ -90,7 +90,7 @@ async def test_events_that_matter_only_to_unready_orders_are_dropped_if_the_orde
     assert [signalled for _, signalled, _ in tower.signaller.signals[3:]] == [ref("slow"), ref("both")]
 
 
-@pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.3)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(fold=0.05, fold_child=0.3)], indirect=True)
 @clock.virtual
 async def test_pending_child_event_is_dropped_if_the_child_recovers_and_the_order_is_ready(tower: Tower) -> None:
     tower.queue.enqueue([ref(), ref("slow")])
@@ -103,7 +103,7 @@ async def test_pending_child_event_is_dropped_if_the_child_recovers_and_the_orde
     assert [signalled for _, signalled, _ in tower.signaller.signals[2:]] == [ref("slow")]
 
 
-@pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.05, hold=2.0)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(fold=0.05, fold_child=0.05, hold=2.0)], indirect=True)
 @clock.virtual
 async def test_child_events_wait_until_their_order_has_a_current_status(tower: Tower) -> None:
     """The running reconciliation already watches the children. A signal would force a second one."""
@@ -126,7 +126,7 @@ async def test_child_events_wait_until_their_order_has_a_current_status(tower: T
     assert time.monotonic() - began > 2
 
 
-@pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=0.1)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(first_pause=0.1, longest_pause=0.1)], indirect=True)
 @clock.virtual
 async def test_event_that_arrives_while_temporal_refuses_a_droppable_signal_is_still_signalled(tower: Tower) -> None:
     tower.signaller.refusing, tower.signaller.slow = DOWN, 0.2
@@ -156,7 +156,7 @@ async def test_a_signal_that_temporal_refused_is_kept_and_tried_again(tower: Tow
     assert tower.queue.oldest == 0
 
 
-@pytest.mark.parametrize("tower", [Rates(first_pause=60, longest_pause=60)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(first_pause=60, longest_pause=60)], indirect=True)
 @clock.virtual
 async def test_all_pending_signals_are_retried_at_once_when_temporal_is_back(tower: Tower) -> None:
     tower.signaller.refusing = DOWN
@@ -167,7 +167,7 @@ async def test_all_pending_signals_are_retried_at_once_when_temporal_is_back(tow
     await until(lambda: len(tower.signaller.signals) == 21)
 
 
-@pytest.mark.parametrize("tower", [Rates(first_pause=0.2, longest_pause=0.2)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(first_pause=0.2, longest_pause=0.2)], indirect=True)
 @clock.virtual
 async def test_order_that_temporal_refuses_is_retried_with_backoff_and_delays_no_other(tower: Tower) -> None:
     tower.signaller.poison = ref("poison")
@@ -179,7 +179,7 @@ async def test_order_that_temporal_refuses_is_retried_with_backoff_and_delays_no
     assert tower.queue.pending == 1
 
 
-@pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=10)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(first_pause=0.1, longest_pause=10)], indirect=True)
 @pytest.mark.parametrize("affects_all", [True, False])
 @clock.virtual
 async def test_single_refused_order_keeps_backing_off_and_does_not_count_as_an_outage(
@@ -187,7 +187,7 @@ async def test_single_refused_order_keeps_backing_off_and_does_not_count_as_an_o
 ) -> None:
     """Temporal's database fails for one workflow id as if Temporal were down. Other signals are still accepted."""
     tower.signaller.poison = ref("poison")
-    tower.signaller.poisoned = NotAccepted("Temporal returned UNAVAILABLE", affects_all=affects_all)
+    tower.signaller.poisoned = SignalNotAccepted("Temporal returned UNAVAILABLE", affects_all=affects_all)
     tower.queue.enqueue([ref("poison")])
     for n in range(100):
         tower.queue.enqueue([ref(f"o{n}")])
@@ -198,7 +198,7 @@ async def test_single_refused_order_keeps_backing_off_and_does_not_count_as_an_o
     assert tower.queue.oldest == 0
 
 
-@pytest.mark.parametrize("tower", [Rates(per_second=40, concurrency=4)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(per_second=40, concurrency=4)], indirect=True)
 @pytest.mark.row("T13")
 @clock.virtual
 async def test_signals_respect_the_rate_and_concurrency_limits(tower: Tower) -> None:
@@ -231,7 +231,7 @@ async def test_run_is_started_only_for_an_order_that_exists(tower: Tower) -> Non
     assert not tower.signaller.started(ref("gone"))
 
 
-@pytest.mark.parametrize("tower", [Rates(cold=20)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(cold=20)], indirect=True)
 @clock.virtual
 async def test_cold_start_signals_unconverged_orders_first_and_throttles_the_rest(tower: Tower) -> None:
     began = time.monotonic()
@@ -246,7 +246,7 @@ async def test_cold_start_signals_unconverged_orders_first_and_throttles_the_res
     assert tower.queue.backlog == 0
 
 
-@pytest.mark.parametrize("tower", [Rates(cold=20)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(cold=20)], indirect=True)
 @clock.virtual
 async def test_cold_start_signal_is_not_cancelled_by_irrelevant_events(tower: Tower) -> None:
     """The irrelevant event's object may be healthy, but changes made while no watcher ran are unknown."""
@@ -260,7 +260,7 @@ async def test_cold_start_signal_is_not_cancelled_by_irrelevant_events(tower: To
     assert sorted(tower.signaller.signalled, key=lambda each: each.name) == orders
 
 
-@pytest.mark.parametrize("tower", [Rates(cold=5)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(cold=5)], indirect=True)
 @clock.virtual
 async def test_event_for_an_order_in_the_backlog_causes_only_one_signal(tower: Tower) -> None:
     tower.queue.add_to_backlog([], [ref(f"o{n}") for n in range(3)])
@@ -312,7 +312,7 @@ async def test_deletions_and_due_rotations_go_first_only_among_their_tenants_ord
     assert tower.signaller.signalled == [due, other, deleted, new]
 
 
-@pytest.mark.parametrize("tower", [Rates(cold=40)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(cold=40)], indirect=True)
 @clock.virtual
 async def test_cold_start_pauses_while_workers_have_a_backlog(tower: Tower) -> None:
     tower.signaller.queued = 100

@@ -7,12 +7,12 @@ from dataclasses import replace
 from datetime import timedelta
 
 from tests.support.things import NOW, condition, korc
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.keystone.lookup import PROOF_BEFORE
-from workflows.reconcile.observed import Key, Seen
+from workflows.reconcile.observed import ObjectKey, Observed
 
 
-def once_proved(decide: Callable[[Seen], Removing], seen: Seen) -> Removing:
+def once_proved(decide: Callable[[Observed], RemovalDecision], seen: Observed) -> RemovalDecision:
     """The decision once the proof that it asks for has resolved. One that asks for none is returned as it is."""
     first = decide(seen)
     resolved = (
@@ -20,7 +20,7 @@ def once_proved(decide: Callable[[Seen], Removing], seen: Seen) -> Removing:
         condition("Progressing", "False", "Success", since=NOW),
     )
     proofs = {
-        Key(each.kind, each.namespace, each.name): korc(
+        ObjectKey(each.kind, each.namespace, each.name): korc(
             *resolved,
             body={**each.body, "kind": each.kind},
             id_="default",

@@ -4,14 +4,14 @@ import pytest
 
 from workflows.api.orders.credentialrotation import CredentialRotationSpec, CredentialRotationStatus
 from workflows.credentialrotation.decide import decide
-from workflows.credentialrotation.targets import Target, false_verdict
+from workflows.credentialrotation.targets import RotationTarget, false_verdict
 
 TARGETS = {
-    "missing": Target(title="It", current="", works=False, missing=false_verdict("Missing", "")),
-    "blocker": Target(title="It", current="1", works=True, blocker=false_verdict("Barred", "")),
-    "old": Target(title="It", current="1", works=True),
-    "begun": Target(title="It", current="2", works=False),
-    "new": Target(title="It", current="2", works=True),
+    "missing": RotationTarget(title="It", current="", works=False, missing=false_verdict("Missing", "")),
+    "blocker": RotationTarget(title="It", current="1", works=True, blocker=false_verdict("Barred", "")),
+    "old": RotationTarget(title="It", current="1", works=True),
+    "begun": RotationTarget(title="It", current="2", works=False),
+    "new": RotationTarget(title="It", current="2", works=True),
 }
 DONE = [{"type": "Ready", "status": "True", "reason": "RotationTriggered"}]
 WAITS, ASKS = "WaitingForRotation", "WaitingForRotation, requested"
@@ -44,5 +44,5 @@ def test_each_combination_of_spec_status_and_target_gives_the_expected_verdict(s
 @pytest.mark.parametrize(("state", "repeated"), [("1/0", True), ("2/0", False), ("1/2", False)])
 def test_rotation_is_not_requested_again_after_a_new_password_or_a_failed_credential(state, repeated):
     status = CredentialRotationStatus(last_triggered_generation=5, replaces="1", target_state="1/0")
-    target = Target(title="It", current="1", state=state, works=False)
+    target = RotationTarget(title="It", current="1", state=state, works=False)
     assert decide(CredentialRotationSpec(re_mint=True), 5, status, target).request is repeated

@@ -10,9 +10,9 @@ import pytest
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, SECRET, SERVICE_ACCOUNT
-from workflows.api.openbao import CLIENT_KEYS, Bao, Vault
+from workflows.api.openbao import CLIENT_KEYS, OpenBaoAddress, VaultProvider
 from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.delivery import database_engine
 from workflows.delivery.address import Address
 from workflows.delivery.secret import delivered_name
@@ -21,9 +21,9 @@ from workflows.mariadbdatabase.credential import decide_credential
 from workflows.mariadbdatabase.kind import KIND
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.reconcile import gates as shared
-from workflows.reconcile.decision import Act, Decision
+from workflows.reconcile.decision import Decision, WriteOperation
 from workflows.reconcile.naming import FIELD_MANAGER
-from workflows.reconcile.observed import Key, Seen, fingerprint
+from workflows.reconcile.observed import ObjectKey, Observed, fingerprint
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import Verdict
 
@@ -55,17 +55,17 @@ class Scene:
 
     def __init__(self, want: DatabaseOrder) -> None:
         self.want = want
-        self.objects: dict[Key, Child] = {}
+        self.objects: dict[ObjectKey, Child] = {}
         self.claims: dict[str, str] = {}
 
     @property
-    def seen(self) -> Seen:
-        return Seen(children=dict(self.objects), claims=dict(self.claims), now=NOW)
+    def seen(self) -> Observed:
+        return Observed(children=dict(self.objects), claims=dict(self.claims), now=NOW)
 
     def put(self, body: Object, status: Object | None = None, **more: Any) -> None:
         meta = {"uid": "x", "resourceVersion": "1", "generation": 1, **body["metadata"], **more.pop("metadata", {})}
         made = {"spec": {}, **body, **more, "metadata": meta, "status": status or {}}
-        self.objects[Key(body["kind"], meta["namespace"], meta["name"])] = Child.model_validate(made)
+        self.objects[ObjectKey(body["kind"], meta["namespace"], meta["name"])] = Child.model_validate(made)
 
     def server(self) -> None:
         self.put(manifests.mariadb(self.want), READY)
@@ -143,7 +143,7 @@ def test_generator_uses_the_openbao_of_the_planes_store() -> None:
         "namespace": "ns",
         "auth": {"kubernetes": {"mountPath": "kubernetes/x"}},
     }
-    bao = Bao.of(Vault.model_validate(vault))
+    bao = OpenBaoAddress.of(VaultProvider.model_validate(vault))
     want = ordered().model_copy(update={"bao": bao})
     spec = manifests.generator(want)["spec"]
     assert spec["path"] == f"database/mariadb/creds/{want.role_name}"
@@ -154,17 +154,21 @@ def test_generator_uses_the_openbao_of_the_planes_store() -> None:
         "role": "order-db",
         "serviceAccountRef": {"name": "order-db-creds"},
     }
-    assert Bao.of(Vault()) == Bao()
-    assert Bao() == Bao(server="https://openbao.shared-services.svc:8200", mount="kubernetes/management")
+    assert OpenBaoAddress.of(VaultProvider()) == OpenBaoAddress()
+    assert OpenBaoAddress() == OpenBaoAddress(
+        server="https://openbao.shared-services.svc:8200", mount="kubernetes/management"
+    )
     assert "namespace" not in manifests.generator(ordered())["spec"]["provider"]
 
 
 @pytest.mark.parametrize("login", [{}, {"namespace": ""}, {"namespace": "platform"}])
 def test_the_generator_logs_in_to_the_namespace_of_the_stores_login(login: Object) -> None:
-    bao = Bao.of(Vault.model_validate({"namespace": "platform/db", "auth": login}))
+    bao = OpenBaoAddress.of(VaultProvider.model_validate({"namespace": "platform/db", "auth": login}))
     provider = manifests.generator(ordered().model_copy(update={"bao": bao}))["spec"]["provider"]
     assert (provider["namespace"], provider["auth"].get("namespace")) == ("platform/db", login.get("namespace"))
-    assert Bao.of(Vault.model_validate(provider)) == bao, "a teardown without a store reads the generator"
+    assert OpenBaoAddress.of(VaultProvider.model_validate(provider)) == bao, (
+        "a teardown without a store reads the generator"
+    )
 
 
 # -- schema and role ---------------------------------------------------------------------------------------------------
@@ -381,7 +385,7 @@ def test_a_new_schema_is_claimed_and_another_orders_claim_is_a_collision() -> No
     scene = Scene(ordered())
     scene.server()
     (write,) = decide_on(scene).writes
-    assert (write.act, write.name) == (Act.CLAIM, manifests.claim(scene.want))
+    assert (write.act, write.name) == (WriteOperation.CLAIM, manifests.claim(scene.want))
     scene.claims[write.name] = "MariaDBDatabase:team-b/other"
     decision = decide_on(scene)
     assert (decision.verdict.reason, decision.writes) == ("DatabaseCollision", ())
@@ -400,8 +404,8 @@ def test_the_client_certificate_is_waited_for_until_all_three_keys_are_there() -
     scene.claims[manifests.claim(scene.want)] = scene.want.ref.workflow_id
     decision = decide_on(scene)
     assert [(w.act, w.kind.kind) for w in decision.writes] == [
-        (Act.APPLY, "ServiceAccount"),
-        (Act.APPLY, "Certificate"),
+        (WriteOperation.APPLY, "ServiceAccount"),
+        (WriteOperation.APPLY, "Certificate"),
     ]
     assert decision.verdict.reason == "WaitingForClientCertificate"
     scene.client()
@@ -424,7 +428,7 @@ def test_edited_certificate_is_repaired_but_added_fields_are_ignored() -> None:
     scene.put(database_engine.certificate("openstack"), spec=spec)
     assert decide_on(scene).verdict.status
     scene.put(database_engine.certificate("openstack"), spec={**spec, "duration": "24h"})
-    assert [(w.act, w.kind.kind) for w in decide_on(scene).writes] == [(Act.APPLY, "Certificate")]
+    assert [(w.act, w.kind.kind) for w in decide_on(scene).writes] == [(WriteOperation.APPLY, "Certificate")]
 
 
 def test_service_account_is_not_checked_once_a_credential_exists() -> None:
@@ -432,7 +436,7 @@ def test_service_account_is_not_checked_once_a_credential_exists() -> None:
     scene.server()
     scene.client()
     scene.credential()
-    del scene.objects[Key(SERVICE_ACCOUNT, "openstack", "order-db-creds")]
+    del scene.objects[ObjectKey(SERVICE_ACCOUNT, "openstack", "order-db-creds")]
     assert decide_on(scene).verdict.status
 
 
@@ -443,7 +447,7 @@ def credential(scene: Scene) -> Decision:
 def test_database_is_created_before_the_generator_and_each_wait_names_its_object() -> None:
     scene = Scene(ordered())
     decision = credential(scene)
-    assert [(w.act, w.kind.kind) for w in decision.writes] == [(Act.APPLY, "Database")]
+    assert [(w.act, w.kind.kind) for w in decision.writes] == [(WriteOperation.APPLY, "Database")]
     scene.put(manifests.database(scene.want), {"conditions": [{"type": "Ready", "status": "False", "reason": "Failed", "message": "no"}]})  # noqa: E501  # fmt: skip
     decision = credential(scene)
     assert (decision.verdict.reason, decision.writes) == ("WaitingForDatabase", ())
@@ -451,7 +455,7 @@ def test_database_is_created_before_the_generator_and_each_wait_names_its_object
     scene.put(manifests.database(scene.want), READY)
     for kind in ("VaultDynamicSecret", "ExternalSecret"):
         decision = credential(scene)
-        assert [(w.act, w.kind.kind) for w in decision.writes] == [(Act.APPLY, kind)]
+        assert [(w.act, w.kind.kind) for w in decision.writes] == [(WriteOperation.APPLY, kind)]
         assert decision.verdict.reason == "WaitingForCredentials"
         body = (
             manifests.generator(scene.want) if kind == "VaultDynamicSecret" else manifests.external_secret(scene.want)
@@ -506,7 +510,9 @@ def test_object_that_contains_all_wanted_fields_is_not_applied_again() -> None:
     assert credential(scene).writes == ()
     grown["spec"]["refreshInterval"] = "12h"
     scene.put(grown, READY)
-    assert [(write.act, write.kind.kind) for write in credential(scene).writes] == [(Act.APPLY, "ExternalSecret")]
+    assert [(write.act, write.kind.kind) for write in credential(scene).writes] == [
+        (WriteOperation.APPLY, "ExternalSecret")
+    ]
 
 
 def test_character_set_of_an_existing_database_is_never_changed() -> None:
@@ -621,7 +627,7 @@ DELIVERED = Child.model_validate({"kind": SECRET, "metadata": manifests.delivere
 
 def deliver(live: Child | None, ca: str | None = None) -> Decision:
     data = DATA if ca is None else {**DATA, "ca.crt": ca}
-    return delivery.decide_delivery(ordered(), delivery.Content(TO, data, "2026-01-01T00:00:00Z"), live)
+    return delivery.decide_delivery(ordered(), delivery.SecretContent(TO, data, "2026-01-01T00:00:00Z"), live)
 
 
 def test_status_describes_the_delivered_secret() -> None:
@@ -647,7 +653,7 @@ def test_missing_or_edited_secret_is_written_but_a_foreign_one_is_refused() -> N
     theirs = Child.model_validate(
         {"kind": SECRET, "metadata": {"name": "reports-db-credentials", "labels": DELIVERED.metadata.labels}}
     )
-    assert [each.act for each in deliver(theirs).writes] == [Act.APPLY], (
+    assert [each.act for each in deliver(theirs).writes] == [WriteOperation.APPLY], (
         "a backup has no owner references, and the labels say whose it is"
     )
     another = theirs.metadata.model_copy(update={"owner_references": ({"uid": "x", "controller": True},)})
@@ -710,10 +716,12 @@ def test_skipped_delivery_inherits_the_databases_requeue_interval() -> None:
 # -- removal -----------------------------------------------------------------------------------------------------------
 
 
-def teardown(scene: Scene, policy: str = "") -> Removing:
+def teardown(scene: Scene, policy: str = "") -> RemovalDecision:
     spec = MariaDBDatabaseSpec.model_validate({"controlPlaneRef": {"name": "cp"}, "deletionPolicy": policy})
     marks = manifests.marks(scene.want.ref, scene.want.uid)
-    return removal.decide_children(removal.CHILDREN, spec, marks, scene.want.plane, scene.seen, removal.Fate.UNKEYED)
+    return removal.decide_children(
+        removal.CHILDREN, spec, marks, scene.want.plane, scene.seen, removal.SchemaDisposition.UNKEYED
+    )
 
 
 @pytest.mark.row("M23", "M24")
@@ -721,9 +729,9 @@ def test_teardown_deletes_in_order_and_patches_the_policy_before_deleting_the_da
     scene = Scene(ordered())
     scene.credential()
     scene.put(manifests.delivered(scene.want))
-    del scene.objects[Key.of(manifests.credentials(scene.want))]  # External Secrets' own; it goes with it
+    del scene.objects[ObjectKey.of(manifests.credentials(scene.want))]  # External Secrets' own; it goes with it
 
-    def acts(removing: Removing) -> list[str]:
+    def acts(removing: RemovalDecision) -> list[str]:
         return [f"{write.act.name} {write.kind}" for write in removing.writes]
 
     deletes = ["DELETE ExternalSecret", "DELETE VaultDynamicSecret", "DELETE Database", "DELETE Secret"]
@@ -753,7 +761,7 @@ def test_teardown_leaves_foreign_objects_alone() -> None:
     delivered = manifests.delivered(scene.want)
     another = {"uid": "another", "controller": True}
     scene.put({**delivered, "metadata": {**delivered["metadata"], "ownerReferences": [another]}})
-    assert teardown(scene, "Delete") == Removing()
+    assert teardown(scene, "Delete") == RemovalDecision()
 
 
 def test_fingerprints_differ_per_value_and_are_empty_for_an_empty_value() -> None:

@@ -29,13 +29,13 @@ from tests.unit.workflows.proofs import once_proved
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, LEASE
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
-from workflows.children.removal import Removing, decide_removal
+from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.keystone.declared import PROJECTS
 from workflows.keystone.korc import UNLATCHED_AT
 from workflows.keystoneproject import manifests
 from workflows.keystoneproject.decide import decide
-from workflows.reconcile.decision import Act, Decision
-from workflows.reconcile.observed import Key, Seen, reference_to
+from workflows.reconcile.decision import Decision, WriteOperation
+from workflows.reconcile.observed import ObjectKey, Observed, reference_to
 
 PROJECT_ID = "1" * 32
 URL = "https://keystone.example.com/v3"
@@ -65,23 +65,29 @@ def ask(
     where = plane(external=external, **admin)
     claims = {} if claimed_by is None else {manifests.claim(where, name): claimed_by}
     spec = KeystoneProjectSpec(control_plane_ref={"name": "cp"}, project_name=name)
-    unclaimed = frozenset() if claims else frozenset({Key(LEASE, where.namespace, manifests.claim(where, name))})
+    unclaimed = frozenset() if claims else frozenset({ObjectKey(LEASE, where.namespace, manifests.claim(where, name))})
     observed = replace(seen(project, probe, claims), ids={KORC_PROJECT: known}, absent=unclaimed)
     return decide(ORDER, spec, where, observed)
 
 
-def seen(project: Child | None, probe: Child | None, claims: dict[str, str] | None = None) -> Seen:
-    there = {Key.of(reference_to(each)): each for each in (project, probe) if each is not None}
-    return Seen(children=there, claims=claims or {}, now=NOW)
+def seen(project: Child | None, probe: Child | None, claims: dict[str, str] | None = None) -> Observed:
+    there = {ObjectKey.of(reference_to(each)): each for each in (project, probe) if each is not None}
+    return Observed(children=there, claims=claims or {}, now=NOW)
 
 
 PROJECT, PROBE = project_name(ORDER), probe_name(ORDER)
-APPLY_PROBE, DROP_PROBE = (Act.CREATE, PROBE), (Act.DELETE, PROBE)
-CLAIM, APPLY = (Act.CLAIM, manifests.claim(plane(), "billing")), (Act.APPLY, PROJECT)
-UNLATCH, DETACH, DELETE = (Act.UNLATCH, PROJECT), (Act.DETACH, PROJECT), (Act.DELETE, PROJECT)
+APPLY_PROBE, DROP_PROBE = (WriteOperation.CREATE, PROBE), (WriteOperation.DELETE, PROBE)
+CLAIM, APPLY = (WriteOperation.CLAIM, manifests.claim(plane(), "billing")), (WriteOperation.APPLY, PROJECT)
+UNLATCH, DETACH, DELETE = (
+    (WriteOperation.UNLATCH, PROJECT),
+    (WriteOperation.DETACH, PROJECT),
+    (WriteOperation.DELETE, PROJECT),
+)
 
 
-def expect(decision: Decision, reason: str, *writes: tuple[Act, str], requeue_after: float | None = 10) -> str:
+def expect(
+    decision: Decision, reason: str, *writes: tuple[WriteOperation, str], requeue_after: float | None = 10
+) -> str:
     """Asserts the verdict, the writes and the requeue. Returns the message."""
     verdict = decision.verdict
     assert (verdict.type, verdict.status, verdict.reason) == ("ProjectReady", reason == "ProjectProvisioned", reason)
@@ -408,12 +414,12 @@ def test_foreign_probe_is_neither_trusted_nor_deleted() -> None:
 MARKS = manifests.marks(ORDER)
 
 
-def removal(project: Child | None = None, probe: Child | None = None, *, gone: bool = False) -> Removing:
+def removal(project: Child | None = None, probe: Child | None = None, *, gone: bool = False) -> RemovalDecision:
     over = None if gone else plane()
     return once_proved(lambda now: decide_removal((PROJECTS,), MARKS, over, now), seen(project, probe))
 
 
-def does(removing: Removing) -> tuple[tuple[Act, str], ...]:
+def does(removing: RemovalDecision) -> tuple[tuple[WriteOperation, str], ...]:
     return tuple((write.act, write.name) for write in removing.writes)
 
 
@@ -439,13 +445,13 @@ def test_project_that_is_safe_to_delete_is_deleted_before_its_probe(project: Chi
 
 def test_deletion_begins_with_a_probe_that_checks_whether_keystone_answers() -> None:
     found = decide_removal((PROJECTS,), MARKS, plane(), seen(managed(AVAILABLE, id_=PROJECT_ID), None))
-    assert does(found) == ((Act.CREATE, f"{PROJECT}-before-probe"),)
+    assert does(found) == ((WriteOperation.CREATE, f"{PROJECT}-before-probe"),)
 
 
 def test_removal_waits_for_a_terminating_child_and_ends_when_none_is_left() -> None:
     going = removal(managed(*LATCHED, deleting=True))
     assert (does(going), len(going.left), going.linger) == ((), 1, True)
-    assert removal() == Removing()
+    assert removal() == RemovalDecision()
 
 
 def test_terminating_child_gets_the_planes_current_credentials_reference() -> None:
@@ -464,7 +470,7 @@ def test_terminating_child_gets_the_planes_current_credentials_reference() -> No
     ):
         (change,) = found.writes
         of = asked if change.name == PROBE else project
-        assert change.act is Act.PATCH
+        assert change.act is WriteOperation.PATCH
         assert change.body == {"spec": {"cloudCredentialsRef": {**of.spec["cloudCredentialsRef"], **ref}}}
     assert does(removal(project, gone=True)) == (), "there is nothing to log in with"
 
@@ -474,7 +480,7 @@ def test_a_foreign_object_is_not_removed() -> None:
         managed(AVAILABLE, labels={}),
         korc(AVAILABLE, body={**DETACHED, "metadata": {**DETACHED["metadata"], "name": "another"}}),
     ):
-        assert removal(project) == Removing()
+        assert removal(project) == RemovalDecision()
 
 
 def test_project_that_never_reached_keystone_is_detached() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.things import order, plane
 from workflows.reconcile import gates
-from workflows.reconcile.gates import Gate
+from workflows.reconcile.gates import GateFailure
 
 KEY = "openstack/cp"
 
@@ -71,7 +71,7 @@ def test_on_a_target_cluster_a_missing_plane_looks_exactly_like_a_missing_assign
     """The result reveals neither the plane's other assignments nor its readiness."""
     ref = order(cluster="edge-1")
 
-    def read(gate: Gate | None) -> bytes:
+    def read(gate: GateFailure | None) -> bytes:
         assert gate is not None
         return json.dumps(gate.model_dump(mode="json"), sort_keys=True).encode()
 

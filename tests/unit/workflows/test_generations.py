@@ -21,9 +21,9 @@ from workflows.keystone import korc
 from workflows.keystoneapplicationcredential import decide
 from workflows.logins.credentials import decide_credentials
 from workflows.logins.login import Login
-from workflows.logins.restriction import Imports
-from workflows.reconcile.decision import Act, Decision, Write
-from workflows.reconcile.observed import Body, Key, Seen, fingerprint
+from workflows.logins.restriction import RestrictionImports
+from workflows.reconcile.decision import Decision, Write, WriteOperation
+from workflows.reconcile.observed import Body, ObjectKey, Observed, fingerprint
 
 pytestmark = pytest.mark.row("AC09")
 KIND, LOGIN = KORC_APPLICATION_CREDENTIAL, {"clouds.yaml": "login"}
@@ -59,8 +59,8 @@ class Story:
         return self.series.children.generations(KIND, "credential-v", self._seen)
 
     @property
-    def _seen(self) -> Seen:
-        return Seen(children=self.live.children, now=self.now)
+    def _seen(self) -> Observed:
+        return Observed(children=self.live.children, now=self.now)
 
     def works(self, child: Child) -> bool:
         expiry = korc.credential_expiry(child)
@@ -133,23 +133,23 @@ class Story:
         return secret.data["value"] if secret else ""
 
     def _write(self, write: Write) -> None:
-        name = Key(write.kind, write.namespace, write.name)
+        name = ObjectKey(write.kind, write.namespace, write.name)
         child = self.live.children.get(name)
         if child is None and write.kind == SECRET:
             self.live.put(write.body, data={**LOGIN, "value": f"secret-{next(self._ids)}"})
         elif child is None:
             self.live.put(write.body)
             self._pending[write.name] = write.body
-        elif write.act is Act.PATCH and "spec" not in write.body:
+        elif write.act is WriteOperation.PATCH and "spec" not in write.body:
             added = write.body["metadata"]["annotations"]
             assert set(added) == {"c5c3.io/revoking-since"}
             meta = child.metadata.model_copy(update={"annotations": child.metadata.annotations | added})
             self.live.children[name] = child.model_copy(update={"metadata": meta})
-        elif write.act is Act.PATCH:
+        elif write.act is WriteOperation.PATCH:
             assert set(write.body["spec"]) == {"cloudCredentialsRef"}
             self.live.children[name] = child.model_copy(update={"spec": child.spec | write.body["spec"]})
         else:
-            assert write.act is Act.DELETE, "a generation is written once"
+            assert write.act is WriteOperation.DELETE, "a generation is written once"
             self._delete(write, child)
 
     def _delete(self, write: Write, child: Child) -> None:
@@ -159,7 +159,7 @@ class Story:
             return
         if self.works(child):
             assert child.status.id != self.delivered, "the delivered credential is deleted while it works"
-            probe = self.live.children.get(Key(KORC_PROJECT, "openstack", f"{write.name}-probe"))
+            probe = self.live.children.get(ObjectKey(KORC_PROJECT, "openstack", f"{write.name}-probe"))
             assert probe, "a credential is deleted without a probe"
             assert probe.status.id, "a credential is deleted before Keystone has responded"
         meta = child.metadata.model_copy(update={"deletion_timestamp": self.now})
@@ -231,7 +231,9 @@ def test_after_a_lost_status_the_grace_period_goes_to_the_last_working_generatio
         story.respond()
     story.reconcile()
     story.live.put(
-        story.series.credential(2, Imports({}, {}), Seen(now=NOW)), *stopped(conflict("refused")), deleting=True
+        story.series.credential(2, RestrictionImports({}, {}), Observed(now=NOW)),
+        *stopped(conflict("refused")),
+        deleting=True,
     )
     story.lose_status()
     story.settle()

@@ -5,12 +5,12 @@ from __future__ import annotations
 from activities.orders.parsing import parse_order
 from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.delivery.secret import delivered_secret
-from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.inherited import InheritedMetadata
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.payloads import ObservedOrder
 
 
-def seen(**metadata: dict[str, str]) -> OrderSeen:
+def seen(**metadata: dict[str, str]) -> ObservedOrder:
     return parse_order({"metadata": {"uid": "u", "resourceVersion": "1", **metadata}}, "finalizer", 600)
 
 
@@ -25,7 +25,7 @@ def test_explicit_labels_override_inherited_ones_but_not_those_of_the_operator()
 def test_largest_annotations_of_an_order_are_not_copied_to_its_secrets() -> None:
     small = {"team": "a", "note": "x" * 9000}
     annotations = {"dump": "x" * 260_000, "longer": "x" * 9001, **small}
-    assert Inherited.of({"annotations": annotations}).annotations == small
+    assert InheritedMetadata.of({"annotations": annotations}).annotations == small
 
 
 def test_step_input_stays_small_however_large_the_metadata_is() -> None:

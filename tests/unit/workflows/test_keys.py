@@ -17,7 +17,7 @@ from tests.support.registration import account, catalog, registration
 from tests.support.tenants import PROJECT, ROLE, SERVICE
 from tests.support.things import NOW
 from worker.cli.arguments import Assignment
-from worker.cli.plane.consents import Consents
+from worker.cli.plane.assignment_editor import AssignmentEditor
 from workflows.api.controlplane import ControlPlane, plane_for
 from workflows.api.lockout import Lockout
 from workflows.api.meta import Meta
@@ -37,18 +37,18 @@ from workflows.keystoneroleassignment import duplicates, refusals
 from workflows.keystoneservice import manifests as services
 from workflows.keystoneservice.delivering.delivery import remote_key
 from workflows.keystoneuser import manifests as users
-from workflows.logins.generations import Series
+from workflows.logins.generations import CredentialTerms
 from workflows.logins.login import Login
 from workflows.logins.restriction import Restriction
 from workflows.mariadbdatabase import manifests as databases
 from workflows.rabbitmqvhost.delivery import LAYOUT
 from workflows.rabbitmqvhost.topology import Topology
 from workflows.reconcile import gates
-from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.inherited import InheritedMetadata
 from workflows.reconcile.naming import fairness_key
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen, StepInput
+from workflows.reconcile.payloads import ObservedOrder, StepInput
 from workflows.registry import REGISTRY
 
 SAME, OTHER = "one", "two"
@@ -94,7 +94,7 @@ def database_role(naming: Callable[[OrderRef, str], str]) -> Callable[..., str]:
 
 def backup_path(plane_namespace: str, cluster: str, namespace: str, name: str) -> object:
     order, over = ref(cluster, namespace, name, VHOST), plane(namespace=plane_namespace)
-    inputs = StepInput(ref=order, order=OrderSeen(uid="uid"), plane=over)
+    inputs = StepInput(ref=order, order=ObservedOrder(uid="uid"), plane=over)
     return Delivery(LAYOUT, inputs, children(order, over), {}).push()["spec"]["data"]
 
 
@@ -112,7 +112,9 @@ def restriction(role: str, service: str, method: str, path: str) -> str:
 
 
 def import_of_allowed_role(role: str, generation: str) -> str:
-    imports = Restriction([role], [], 1).imports(children(ref()), 1 if generation == SAME else 2, None, Seen(now=NOW))
+    imports = Restriction([role], [], 1).imports(
+        children(ref()), 1 if generation == SAME else 2, None, Observed(now=NOW)
+    )
     return imports.roles[role]["metadata"]["name"]
 
 
@@ -121,7 +123,7 @@ KEYS: Table = {
     "workflow id": lambda kind, cluster, namespace, name: ref(cluster, namespace, name, kind).workflow_id,
     "fairness": lambda plane_key, cluster, namespace: fairness_key(plane_key, ref(cluster, namespace)),
     "hashed fairness": lambda plane_key, cluster, namespace: fairness_key(plane_key * 30, ref(cluster, namespace)),
-    "claim of an order": lambda plane_key, uid: own_claim(ref(), OrderSeen(uid=uid, plane_key=plane_key)),
+    "claim of an order": lambda plane_key, uid: own_claim(ref(), ObservedOrder(uid=uid, plane_key=plane_key)),
     "claim of a grant": lambda role, actor, project: grants.lease(children(ref()), grants.Grant(role, actor, project)),
     "claim of a user": lambda plane_name, domain, name: users.claim(plane(plane_name, domain=domain), name),
     "claim of a project": lambda plane_name, domain, name: project_manifests.claim(
@@ -151,11 +153,11 @@ KEYS: Table = {
     "restriction": restriction,
     "restriction to roles": lambda role: Restriction([role], [], 1).text,
     "restriction to rules": lambda path: Restriction([], [AccessRule(service="dns", method="GET", path=path)], 1).text,
-    "credential scope": lambda user, project, role: Series.scope_digest.fget(
+    "credential scope": lambda user, project, role: CredentialTerms.scope_digest.fget(
         SimpleNamespace(scope=(user, project, role))
     ),
     "refused login": lambda document, roles: Login.digest(SimpleNamespace(grants=roles), document),
-    "inherited": lambda label, annotation: Inherited(labels={"a": label}, annotations={"a": annotation}).digest,
+    "inherited": lambda label, annotation: InheritedMetadata(labels={"a": label}, annotations={"a": annotation}).digest,
 }
 
 
@@ -203,7 +205,7 @@ def keeps_entry(cluster: str, namespace: str) -> bool:
 
 
 def unassigns(cluster: str, namespace: str) -> bool:
-    consents = Consents([entry()], [])
+    consents = AssignmentEditor([entry()], [])
     consents.unassign([Assignment(namespace, cluster, ())])
     return not consents.entries
 
@@ -211,7 +213,7 @@ def unassigns(cluster: str, namespace: str) -> bool:
 def assignment_input(order: OrderRef, role: str, group: str, domain: str) -> StepInput:
     spec = {"controlPlaneRef": {"name": "cp"}, "projectRef": {"name": "shop"}, "role": role}
     spec["group"] = {"name": group, "domainName": domain}
-    return StepInput(ref=order, order=OrderSeen(uid="uid", spec=spec), plane=consenting())
+    return StepInput(ref=order, order=ObservedOrder(uid="uid", spec=spec), plane=consenting())
 
 
 def may_grant(cluster: str, namespace: str, role: str, group: str, domain: str) -> bool:
@@ -227,7 +229,7 @@ def is_duplicate(role: str, group: str, domain: str) -> bool:
 
 def may_import(cluster: str, namespace: str, name: str, domain: str) -> bool:
     order, named = ref(cluster, namespace), AllowedProject(name=name, domain_name=domain)
-    decision = existing.decide(order, named, children(order, consenting()), Seen(now=NOW))
+    decision = existing.decide(order, named, children(order, consenting()), Observed(now=NOW))
     return decision.verdict.reason != project_reasons.NOT_ALLOWED
 
 

@@ -24,7 +24,7 @@ from tests.support.things import (
 from workflows.keystone.korc import (
     CLEARINGS,
     UNLATCHED_AT,
-    Probe,
+    ImportResult,
     classify,
     classify_wait,
     latest_message,
@@ -36,7 +36,7 @@ from workflows.keystone.korc import (
     unlatch_due,
     up_to_date,
 )
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 
 URL = "https://keystone.example.com/v3"
 STALE = 2  # objects are at generation 3
@@ -93,34 +93,36 @@ def test_terminal_error_counts_only_at_the_current_generation(
 @pytest.mark.parametrize(
     ("conditions", "expected"),
     [
-        ((AVAILABLE, SUCCESS), Probe.RESOLVED),
-        (stopped(AMBIGUOUS), Probe.RESOLVED),
-        (stopped(AMBIGUOUS, generation=STALE), Probe.PENDING),
-        (stopped("invalid configuration: no such cloud"), Probe.PENDING),
-        (stopped("the resource has been deleted", "UnrecoverableError"), Probe.PENDING),
-        (ABSENT, Probe.ABSENT),
-        ((condition("Available", "False", "Progressing", f"{PENDING}\nand more"),), Probe.ABSENT),
-        ((condition("Available", "True", "Progressing", PENDING, generation=STALE),), Probe.PENDING),
-        ((condition("Available", "Unknown", "Progressing", PENDING),), Probe.PENDING),
-        ((condition("Progressing", "True", "Progressing", PENDING),), Probe.PENDING),
-        ((condition("Available", "False", "Progressing", PENDING.lower()),), Probe.PENDING),
+        ((AVAILABLE, SUCCESS), ImportResult.RESOLVED),
+        (stopped(AMBIGUOUS), ImportResult.RESOLVED),
+        (stopped(AMBIGUOUS, generation=STALE), ImportResult.PENDING),
+        (stopped("invalid configuration: no such cloud"), ImportResult.PENDING),
+        (stopped("the resource has been deleted", "UnrecoverableError"), ImportResult.PENDING),
+        (ABSENT, ImportResult.ABSENT),
+        ((condition("Available", "False", "Progressing", f"{PENDING}\nand more"),), ImportResult.ABSENT),
+        ((condition("Available", "True", "Progressing", PENDING, generation=STALE),), ImportResult.PENDING),
+        ((condition("Available", "Unknown", "Progressing", PENDING),), ImportResult.PENDING),
+        ((condition("Progressing", "True", "Progressing", PENDING),), ImportResult.PENDING),
+        ((condition("Available", "False", "Progressing", PENDING.lower()),), ImportResult.PENDING),
         (
             (condition("Available", "False", "Progressing", "Waiting for Domain/cp-domain-default to be ready"),),
-            Probe.PENDING,
+            ImportResult.PENDING,
         ),
-        ((condition("Available", "False", "TransientError", "connection refused"),), Probe.PENDING),
-        ((), Probe.PENDING),
+        ((condition("Available", "False", "TransientError", "connection refused"),), ImportResult.PENDING),
+        ((), ImportResult.PENDING),
     ],
 )
-def test_probe_state_is_read_from_its_conditions(conditions: tuple[dict[str, Any], ...], expected: Probe) -> None:
+def test_probe_state_is_read_from_its_conditions(
+    conditions: tuple[dict[str, Any], ...], expected: ImportResult
+) -> None:
     assert read_probe(korc(*conditions)) is expected
 
 
 def test_a_probe_that_has_an_id_has_found_something() -> None:
     """K-ORC refuses to report a resource with a long description, so no condition follows."""
-    assert read_probe(korc(id_="s-1")) is Probe.RESOLVED
+    assert read_probe(korc(id_="s-1")) is ImportResult.RESOLVED
     vanished = stopped("resource has been deleted from OpenStack", "UnrecoverableError")
-    assert read_probe(korc(*vanished, id_="s-1")) is Probe.PENDING
+    assert read_probe(korc(*vanished, id_="s-1")) is ImportResult.PENDING
 
 
 @pytest.mark.row("K01")
@@ -303,8 +305,8 @@ def test_terminal_error_may_be_cleared_again_after_30_seconds_plus_the_childs_ji
     assert 31 < pause < 59
     for age, due in ((0, False), (30.5, False), (pause - 0.1, False), (pause + 0.1, True), (3600, True)):
         stamp = NOW - timedelta(seconds=age)
-        assert unlatch_due(stamped(stamp.isoformat()), Seen(now=NOW)) is due, age
-        assert unlatch_due(stamped(stamp.isoformat().replace("+00:00", "Z")), Seen(now=NOW)) is due, age
+        assert unlatch_due(stamped(stamp.isoformat()), Observed(now=NOW)) is due, age
+        assert unlatch_due(stamped(stamp.isoformat().replace("+00:00", "Z")), Observed(now=NOW)) is due, age
 
 
 @pytest.mark.parametrize(
@@ -321,11 +323,11 @@ def test_terminal_error_may_be_cleared_again_after_30_seconds_plus_the_childs_ji
 )
 def test_terminal_error_may_be_cleared_if_its_last_clearing_time_is_empty_invalid_or_future(text: str) -> None:
     """Absent, unparsable (RFC 3339 has a zone), or in the future."""
-    assert unlatch_due(stamped(text), Seen(now=NOW))
+    assert unlatch_due(stamped(text), Observed(now=NOW))
 
 
 def test_terminal_error_that_was_never_cleared_before_may_be_cleared_at_once() -> None:
-    assert unlatch_due(korc(*stopped()), Seen(now=NOW))
+    assert unlatch_due(korc(*stopped()), Observed(now=NOW))
 
 
 def test_pause_between_clearings_of_a_terminal_error_differs_per_child() -> None:
@@ -334,7 +336,7 @@ def test_pause_between_clearings_of_a_terminal_error_differs_per_child() -> None
         for age, due in ((pause - 0.1, False), (pause + 0.1, True)):
             child = stamped((NOW - timedelta(seconds=age)).isoformat())
             child = child.model_copy(update={"metadata": child.metadata.model_copy(update={"uid": uid})})
-            assert unlatch_due(child, Seen(now=NOW)) is due, (uid, age)
+            assert unlatch_due(child, Observed(now=NOW)) is due, (uid, age)
     assert len({round(offset_of(uid)) for uid in ("a", "b", "c")}) == 3
 
 

@@ -12,11 +12,11 @@ from workflows.api.kinds import EXTERNAL_SECRET, KORC_PROJECT, SECRET
 from workflows.api.meta import Meta
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.reconcile.naming import ownership_labels
-from workflows.reconcile.ownership import Marks, describe_foreign_child, includes, owners
+from workflows.reconcile.ownership import OwnershipMarks, describe_foreign_child, includes, owners
 
 OURS = ownership_labels(order())
 PREFIX = "reporting-fa5e0ba7-project-"
-MARKS = Marks(labels=OURS, prefix=PREFIX, also=((EXTERNAL_SECRET, "reporting-credentials"),), owner="uid-1")
+MARKS = OwnershipMarks(labels=OURS, prefix=PREFIX, also=((EXTERNAL_SECRET, "reporting-credentials"),), owner="uid-1")
 
 
 def meta(labels: dict[str, str], name: str = f"{PREFIX}project", owner: str = "", controller: bool = True) -> Meta:

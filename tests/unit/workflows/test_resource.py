@@ -37,8 +37,8 @@ from workflows.keystoneservice.accounts.account import decide_account
 from workflows.keystoneservice.catalog import decide_catalog
 from workflows.keystoneservice.delivering import delivery
 from workflows.logins.passwords import GENERATION, MAYBE_RECORDED
-from workflows.reconcile.decision import Act, Decision
-from workflows.reconcile.observed import Body, Key, Seen, reference_to
+from workflows.reconcile.decision import Decision, WriteOperation
+from workflows.reconcile.observed import Body, ObjectKey, Observed, reference_to
 
 ORDER, PLANE = order(), plane()
 TAG = "c5c3-order-uid-1"
@@ -64,10 +64,10 @@ def asked(*conditions: dict[str, Any], **more: Any) -> Child:
     return korc(*conditions, body=project_children.probe(project_manifests(ORDER, PLANE), "billing"), **more)
 
 
-def seen(*there: Child, known: str = "") -> Seen:
+def seen(*there: Child, known: str = "") -> Observed:
     claims = {project_children.claim(PLANE, "billing"): ORDER.workflow_id}
-    found = {Key.of(reference_to(each)): each for each in there}
-    return Seen(children=found, claims=claims, uid="uid-1", ids={KORC_PROJECT: known}, now=NOW)
+    found = {ObjectKey.of(reference_to(each)): each for each in there}
+    return Observed(children=found, claims=claims, uid="uid-1", ids={KORC_PROJECT: known}, now=NOW)
 
 
 def decide_on(*there: Child, known: str = "") -> Decision:
@@ -75,7 +75,7 @@ def decide_on(*there: Child, known: str = "") -> Decision:
     return decide(ORDER, spec, PLANE, seen(*there, known=known))
 
 
-def acts(decision: Any) -> list[tuple[Act, str]]:
+def acts(decision: Any) -> list[tuple[WriteOperation, str]]:
     return [(write.act, write.name) for write in decision.writes]
 
 
@@ -84,7 +84,12 @@ def acts(decision: Any) -> list[tuple[Act, str]]:
 
 def test_a_project_is_created_with_a_tag_of_its_order() -> None:
     (create, drop) = decide_on(asked(*ABSENT)).writes
-    assert (create.act, create.name, drop.act, drop.name) == (Act.APPLY, PROJECT, Act.DELETE, PROBE)
+    assert (create.act, create.name, drop.act, drop.name) == (
+        WriteOperation.APPLY,
+        PROJECT,
+        WriteOperation.DELETE,
+        PROBE,
+    )
     assert create.body["spec"]["resource"] == {"name": "billing", "domainRef": "cp-domain-default", "tags": [TAG]}
 
 
@@ -112,23 +117,23 @@ def test_foreign_project_that_korc_adopted_after_ours_vanished_is_left_alone() -
     assert decision.verdict.reason == "ProjectCollision"
     for part in ("'billing'", "(p-1) no longer exists", "p-2", "never adopted"):
         assert part in decision.verdict.message
-    assert acts(decision) == [(Act.DETACH, PROJECT)]
+    assert acts(decision) == [(WriteOperation.DETACH, PROJECT)]
     assert decision.writes[0].body["spec"]["cloudCredentialsRef"] != PLANE.managed_cred_ref, "K-ORC is to write nothing"
     body = {**project_children.project(project_manifests(ORDER, PLANE), "billing")}
     body["spec"] = {**body["spec"], "managedOptions": {"onDelete": "detach"}}
     assert acts(decide_on(korc(AVAILABLE, body=body, id_="p-2", recorded=False), known="p-1")) == [
-        (Act.DELETE, PROJECT)
+        (WriteOperation.DELETE, PROJECT)
     ]
 
 
 def test_a_name_that_keystone_refuses_is_a_collision_once_the_probe_has_found_it() -> None:
     """An order that was placed in an outage: K-ORC could not list, and the probe called the name free."""
     refused = tagged(*stopped(CONFLICT, since=NOW - timedelta(minutes=2)))
-    assert acts(decide_on(refused)) == [(Act.CREATE, PROBE)]
+    assert acts(decide_on(refused)) == [(WriteOperation.CREATE, PROBE)]
     decision = decide_on(refused, asked(AVAILABLE, id_="theirs"))
-    assert (decision.verdict.reason, acts(decision)) == ("ProjectCollision", [(Act.DELETE, PROJECT)])
+    assert (decision.verdict.reason, acts(decision)) == ("ProjectCollision", [(WriteOperation.DELETE, PROJECT)])
     assert decide_on(asked(AVAILABLE, id_="theirs")).verdict.reason == "ProjectCollision"
-    assert acts(decide_on(refused, asked(*ABSENT))) == [(Act.UNLATCH, PROJECT)], "it is free again"
+    assert acts(decide_on(refused, asked(*ABSENT))) == [(WriteOperation.UNLATCH, PROJECT)], "it is free again"
 
 
 def test_collision_message_mentions_that_the_orders_own_project_is_gone() -> None:
@@ -138,34 +143,38 @@ def test_collision_message_mentions_that_the_orders_own_project_is_gone() -> Non
 
 
 def test_a_project_that_lost_its_id_is_found_again() -> None:
-    for tag, first in ((TAG, (Act.UNLATCH, PROJECT)), (None, (Act.CREATE, PROBE))):
+    for tag, first in ((TAG, (WriteOperation.UNLATCH, PROJECT)), (None, (WriteOperation.CREATE, PROBE))):
         assert acts(decide_on(tagged(AVAILABLE, SUCCESS, tag=tag), known="p-1")) == [first]
     plain = tagged(AVAILABLE, SUCCESS, tag=None)
-    assert acts(decide_on(plain, asked(AVAILABLE, id_="p-1"), known="p-1")) == [(Act.UNLATCH, PROJECT)]
+    assert acts(decide_on(plain, asked(AVAILABLE, id_="p-1"), known="p-1")) == [(WriteOperation.UNLATCH, PROJECT)]
     assert decide_on(plain, asked(AVAILABLE, id_="theirs"), known="p-1").verdict.reason == "ProjectCollision"
 
 
 # -- its removal ------------------------------------------------------------------------------------------------
 
 
-def removed(*there: Child, known: str = "") -> list[tuple[Act, str]]:
+def removed(*there: Child, known: str = "") -> list[tuple[WriteOperation, str]]:
     marks = project_children.marks(ORDER)
     return acts(once_proved(lambda now: decide_removal((PROJECTS,), marks, PLANE, now), seen(*there, known=known)))
 
 
 def test_a_deletion_takes_only_the_resource_that_the_order_made() -> None:
-    assert removed(tagged(AVAILABLE, id_="p-1"), known="p-1") == [(Act.DELETE, PROJECT)]
-    assert removed(tagged(AVAILABLE, id_="p-2"), known="p-1") == [(Act.DELETE, PROJECT)], "it has the order's tag"
-    assert removed(tagged(AVAILABLE, tag=None, id_="p-1"), known="p-1") == [(Act.DELETE, PROJECT)]
-    assert removed(tagged(AVAILABLE, tag=None, recorded=False, id_="p-2"), known="p-1") == [(Act.DETACH, PROJECT)]
+    assert removed(tagged(AVAILABLE, id_="p-1"), known="p-1") == [(WriteOperation.DELETE, PROJECT)]
+    assert removed(tagged(AVAILABLE, id_="p-2"), known="p-1") == [(WriteOperation.DELETE, PROJECT)], (
+        "it has the order's tag"
+    )
+    assert removed(tagged(AVAILABLE, tag=None, id_="p-1"), known="p-1") == [(WriteOperation.DELETE, PROJECT)]
+    assert removed(tagged(AVAILABLE, tag=None, recorded=False, id_="p-2"), known="p-1") == [
+        (WriteOperation.DETACH, PROJECT)
+    ]
 
 
 @pytest.mark.parametrize("conditions", [(), stopped(CONFLICT), stopped("EOF")])
 def test_a_tagged_project_that_may_exist_is_deleted_once_keystone_answers(conditions) -> None:
     project = tagged(*conditions, age=timedelta(seconds=1))
     first = decide_removal((PROJECTS,), project_children.marks(ORDER), PLANE, seen(project))
-    assert acts(first) == [(Act.CREATE, f"{PROJECT}-before-probe")]
-    assert removed(project) == [(Act.DELETE, PROJECT)]
+    assert acts(first) == [(WriteOperation.CREATE, f"{PROJECT}-before-probe")]
+    assert removed(project) == [(WriteOperation.DELETE, PROJECT)]
 
 
 # -- a service --------------------------------------------------------------------------------------------------
@@ -191,15 +200,17 @@ def test_service_gets_its_real_name_once_it_exists_and_the_name_is_free() -> Non
     live.put(unnamed(service))
     assert does(catalog_of(live)) == [], "K-ORC is at it"
     live.put(unnamed(service), *DONE, id_="s-1", resource={"name": "c5c3-new-former-uid"})
-    assert does(catalog_of(live)) == [(Act.CREATE, *SERVICE_PROBE)], "no endpoint yet: clients find it by its type"
+    assert does(catalog_of(live)) == [(WriteOperation.CREATE, *SERVICE_PROBE)], (
+        "no endpoint yet: clients find it by its type"
+    )
     live.put(manifests.entry(live.reg, CATALOG).probe, *ABSENT, age=timedelta(0))
     decision = catalog_of(live)
-    assert does(decision) == [(Act.APPLY, *SERVICE)], "endpoints follow once the rename is done"
+    assert does(decision) == [(WriteOperation.APPLY, *SERVICE)], "endpoints follow once the rename is done"
     assert decision.writes[0].body["spec"]["resource"]["name"] == "images"
     assert decision.writes[0].body["metadata"]["annotations"] == {KEYSTONE_ID: "s-1"}
     live.put(manifests.entry(live.reg, CATALOG).probe, *DONE, id_="theirs", age=timedelta(0))
     decision = catalog_of(live)
-    assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(Act.DELETE, *SERVICE)])
+    assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(WriteOperation.DELETE, *SERVICE)])
 
 
 @pytest.mark.parametrize("annotated", [True, False])
@@ -209,10 +220,10 @@ def test_service_whose_keystone_id_changed_is_a_collision_unless_adopt_is_set(an
     marked: dict[str, str | None] = {KEYSTONE_ID: "s-1"} if annotated else {}
     live.put(service, *DONE, id_="s-2", annotations=marked, recorded=False)
     decision = catalog_of(live)
-    assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(Act.DETACH, *SERVICE)])
+    assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(WriteOperation.DETACH, *SERVICE)])
     assert decision.fields["catalog"]["serviceID"] == ("" if annotated else "s-1")
     marks = manifests.marks(live.reg.ref, live.reg.uid)
-    assert does(decide_removal((SERVICES,), marks, PLANE, live.seen)) == [(Act.DETACH, *SERVICE)]
+    assert does(decide_removal((SERVICES,), marks, PLANE, live.seen)) == [(WriteOperation.DETACH, *SERVICE)]
     assert catalog_of(live, adopt=True).verdict.reason != "ServiceCollision"
 
 
@@ -242,12 +253,12 @@ def test_user_gets_its_real_name_once_it_exists_and_is_ready_after_the_rename() 
     live = with_project_and_password()
     live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
     live.put(manifests.user_probe(live.reg, ACCOUNT), *ABSENT)
-    create = next(write for write in account_of(live).writes if write.act is Act.APPLY)
+    create = next(write for write in account_of(live).writes if write.act is WriteOperation.APPLY)
     assert create.body["spec"]["resource"]["name"] == f"c5c3-new-{live.seen.uid}"
     live.drop(manifests.user_probe(live.reg, ACCOUNT))
     put_user(live, named=False, called="c5c3-new-former-uid", id_="u-1")
     (name,) = account_of(live).writes
-    assert (name.act, name.body["spec"]["resource"]["name"]) == (Act.APPLY, "images")
+    assert (name.act, name.body["spec"]["resource"]["name"]) == (WriteOperation.APPLY, "images")
     assert name.body["metadata"]["annotations"][KEYSTONE_ID] == "u-1"
     put_user(live, called="c5c3-new-former-uid", id_="u-1", annotations={KEYSTONE_ID: "u-1"})
     assert (account_of(live).verdict.reason, account_of(live).writes) == ("WaitingForServiceAccounts", ())
@@ -259,11 +270,11 @@ def test_user_whose_name_was_taken_meanwhile_is_deleted_and_the_order_collides()
     live = with_project_and_password()
     refused = (AVAILABLE, stopped(CONFLICT)[0])
     put_user(live, *refused, called="c5c3-new-former-uid", id_="u-1", annotations={KEYSTONE_ID: "u-1"})
-    assert does(account_of(live)) == [(Act.CREATE, *USER_PROBE)]
-    assert does(account_of(live, adopt=True))[0] == (Act.DELETE, *USER), "it is made anew under the name"
+    assert does(account_of(live)) == [(WriteOperation.CREATE, *USER_PROBE)]
+    assert does(account_of(live, adopt=True))[0] == (WriteOperation.DELETE, *USER), "it is made anew under the name"
     live.put(manifests.user_probe(live.reg, ACCOUNT), *DONE, id_="theirs", age=timedelta(0))
     decision = account_of(live)
-    assert (decision.verdict.reason, does(decision)) == ("ServiceAccountCollision", [(Act.DELETE, *USER)])
+    assert (decision.verdict.reason, does(decision)) == ("ServiceAccountCollision", [(WriteOperation.DELETE, *USER)])
 
 
 def test_user_whose_keystone_id_changed_is_a_collision_and_gets_no_role_or_password() -> None:
@@ -272,7 +283,7 @@ def test_user_whose_keystone_id_changed_is_a_collision_and_gets_no_role_or_passw
     wanted = account("reader", create=True)
     decision = decide_account(live.reg, wanted, AccountStatus(), live.seen, NOTHING_SWEPT)
     assert decision.verdict.reason == "ServiceAccountCollision"
-    assert (Act.DETACH, *USER) in does(decision)
+    assert (WriteOperation.DETACH, *USER) in does(decision)
     assert not {write.kind for write in decision.writes} & {"Role", "RoleAssignment"}
 
 
@@ -283,5 +294,5 @@ def test_adopting_order_uses_the_real_name_at_once_and_retries_a_conflict() -> N
     create = next(write for write in account_of(live, adopt=True).writes if write.kind == KORC_USER)
     assert create.body["spec"]["resource"]["name"] == "images"
     live.put(manifests.user(live.reg, ACCOUNT, 1, "1"), *stopped(CONFLICT))
-    assert (Act.UNLATCH, *USER) in does(account_of(live, adopt=True))
-    assert Key(KORC_USER, "openstack", f"{P}user") in live.children
+    assert (WriteOperation.UNLATCH, *USER) in does(account_of(live, adopt=True))
+    assert ObjectKey(KORC_USER, "openstack", f"{P}user") in live.children

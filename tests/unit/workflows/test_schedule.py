@@ -7,16 +7,16 @@ from datetime import timedelta
 import pytest
 
 from tests.support.things import NOW
-from workflows.reconcile import pace
+from workflows.reconcile import poll_intervals
 from workflows.reconcile.verdict import Verdict, not_ready
-from workflows.run.schedule import Backoff, NextWait, Result, Woken, next_wait
+from workflows.run.schedule import Backoff, NextWait, ReconcileResult, WakeCause, next_wait
 
-READY = Result(verdicts=(Verdict(type="A", status=True, reason="Done", message=""),))
+READY = ReconcileResult(verdicts=(Verdict(type="A", status=True, reason="Done", message=""),))
 HALF_A_DAY = 12 * 3600
 
 
 def waiting(seconds=10, reason="Waiting", **more):
-    return Result(verdicts=(not_ready("A", reason, "", seconds),), **more)
+    return ReconcileResult(verdicts=(not_ready("A", reason, "", seconds),), **more)
 
 
 def after(seconds):
@@ -31,9 +31,11 @@ def after(seconds):
         pytest.param(READY, {"paused": True}, NextWait(180), id="paused"),
         pytest.param(waiting(), {}, NextWait(10, refresh=HALF_A_DAY), id="waiting for a controller"),
         pytest.param(waiting(gated=True), {}, NextWait(180, refresh=HALF_A_DAY), id="waiting at a gate"),
-        pytest.param(waiting(), {"woken": Woken.REFRESH}, NextWait(180, refresh=HALF_A_DAY), id="waiting for hours"),
+        pytest.param(
+            waiting(), {"woken": WakeCause.REFRESH}, NextWait(180, refresh=HALF_A_DAY), id="waiting for hours"
+        ),
         pytest.param(waiting(None), {"check_every": 600}, NextWait(), id="refused for good"),
-        pytest.param(Result(tearing_down=True, left=("a child",)), {}, NextWait(10), id="a deletion waits"),
+        pytest.param(ReconcileResult(tearing_down=True, left=("a child",)), {}, NextWait(10), id="a deletion waits"),
         pytest.param(READY, {"pause": 5}, NextWait(5, is_backoff=True), id="a failure"),
     ],
 )
@@ -57,15 +59,15 @@ def test_two_steps_that_fail_in_one_reconciliation_raise_the_backoff_only_once()
 
 def test_polls_do_not_slow_down_while_a_controller_is_being_prompted_to_retry():
     _, backoff = next_wait(waiting(), Backoff(), NOW)
-    _, backoff = next_wait(waiting(), backoff, NOW, woken=Woken.POLL)
-    assert next_wait(waiting(retried=True), backoff, after(1300), woken=Woken.POLL)[0].every == 10
+    _, backoff = next_wait(waiting(), backoff, NOW, woken=WakeCause.POLL)
+    assert next_wait(waiting(retried=True), backoff, after(1300), woken=WakeCause.POLL)[0].every == 10
 
 
 def test_polls_without_progress_become_rarer_until_the_reason_changes():
     _, backoff = next_wait(waiting(), Backoff(), NOW)
-    _, backoff = next_wait(waiting(), backoff, NOW, woken=Woken.POLL)
-    assert next_wait(waiting(), backoff, after(1300), woken=Woken.POLL)[0].every == 500
-    assert next_wait(waiting(reason="Other"), backoff, after(1300), woken=Woken.POLL)[0].every == 10
+    _, backoff = next_wait(waiting(), backoff, NOW, woken=WakeCause.POLL)
+    assert next_wait(waiting(), backoff, after(1300), woken=WakeCause.POLL)[0].every == 500
+    assert next_wait(waiting(reason="Other"), backoff, after(1300), woken=WakeCause.POLL)[0].every == 10
 
 
 def test_unreported_retry_of_an_error_is_allowed_only_if_it_ends_before_the_report_is_due():
@@ -77,10 +79,10 @@ def test_unreported_retry_of_an_error_is_allowed_only_if_it_ends_before_the_repo
 
 
 def test_long_pause_after_an_error_of_openbao_is_shown_as_the_latest_time():
-    assert pace.describe(1800, probed=True).endswith("at the latest in 1800 s")
-    assert pace.describe(1800, probed=False) == "next check in 1800 s"
+    assert poll_intervals.describe(1800, probed=True).endswith("at the latest in 1800 s")
+    assert poll_intervals.describe(1800, probed=False) == "next check in 1800 s"
 
 
 @pytest.mark.parametrize(("waited", "seconds"), [(10, 10), (90, 30), (160, 180), (900, 300), (86400, 600)])
 def test_polls_become_rarer_the_longer_an_order_waits(waited, seconds):
-    assert pace.interval(10, waited) == seconds
+    assert poll_intervals.interval(10, waited) == seconds

@@ -35,11 +35,11 @@ from workflows.keystoneuser import manifests as user
 from workflows.keystoneuser.decide import UserOrder, decide
 from workflows.logins import clouds, passwords
 from workflows.logins.delivery import not_published
-from workflows.logins.restriction import Imports
-from workflows.reconcile.decision import Act
-from workflows.reconcile.observed import Body, Key, Seen
+from workflows.logins.restriction import RestrictionImports
+from workflows.reconcile.decision import WriteOperation
+from workflows.reconcile.observed import Body, ObjectKey, Observed
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen, StepInput
+from workflows.reconcile.payloads import ObservedOrder, StepInput
 from workflows.registry import REGISTRY
 
 HOUR = timedelta(hours=1)
@@ -49,7 +49,7 @@ SERVICE_URL = "http://cp-keystone.openstack.svc:5000/v3"
 
 def inputs(kind: str, cluster: str = "", **spec: Any) -> StepInput:
     ref = OrderRef(kind=kind, cluster=cluster, namespace="team-a", name="shop")
-    return StepInput(ref=ref, order=OrderSeen(uid="uid-1", spec=MINIMAL | spec), plane=plane())
+    return StepInput(ref=ref, order=ObservedOrder(uid="uid-1", spec=MINIMAL | spec), plane=plane())
 
 
 def children(kind: str, cluster: str = "") -> Manifests:
@@ -91,11 +91,11 @@ def test_children_have_the_expected_names_labels_and_bodies(cluster: str) -> Non
     )
     check(assignment.assignment(children(ROLE, cluster), member), ROLE, "assignment", expected)
     series = credential.series(inputs(CREDENTIAL, cluster), children(CREDENTIAL, cluster), member, ())
-    seen = Seen(
+    seen = Observed(
         uid="uid-1",
         now=NOW,
         children={
-            Key(SECRET, "openstack", name(CREDENTIAL, "secret-v7")): Child(
+            ObjectKey(SECRET, "openstack", name(CREDENTIAL, "secret-v7")): Child(
                 kind=SECRET, metadata={"name": "", "uid": "secret-0123456789ab"}
             )
         },
@@ -108,7 +108,7 @@ def test_children_have_the_expected_names_labels_and_bodies(cluster: str) -> Non
         secretRef=name(CREDENTIAL, "secret-v7"),
         expiresAt="2026-12-31T12:00:00Z",
     )
-    check(series.credential(7, Imports({}, {}), seen), CREDENTIAL, "credential-v7", expected)
+    check(series.credential(7, RestrictionImports({}, {}), seen), CREDENTIAL, "credential-v7", expected)
     for kind, layout, keys in (
         (USER, user.LAYOUT, ["password"]),
         (CREDENTIAL, credential.LAYOUT, ["application_credential_id", "application_credential_secret"]),
@@ -235,7 +235,7 @@ def test_next_password_generation_follows_the_spec_and_the_schedule(
     live.put(passwords.secret(own, 4), data={"password": "x"})
     decision = decide(UserOrder(order), lambda _user, _seen: None, live.seen)
     secrets = [(each.act, each.name) for each in decision.writes if each.kind == SECRET]
-    assert secrets == ([] if wanted == 4 else [(Act.CREATE, own.name(f"password-v{wanted}"))])
+    assert secrets == ([] if wanted == 4 else [(WriteOperation.CREATE, own.name(f"password-v{wanted}"))])
     upcoming = KeystoneUserStatus.model_validate(decision.fields).next_password_rotation
     assert upcoming == (None if hours_left is None else NOW + hours_left * HOUR)
 

@@ -11,10 +11,10 @@ from workflows.children.manifests import Manifests
 from workflows.delivery.address import Address
 from workflows.delivery.secret import delivered_reference
 from workflows.rabbitmqvhost import delivery, topology
-from workflows.rabbitmqvhost.bus import Answers
-from workflows.rabbitmqvhost.cluster import Bus, service_of
-from workflows.rabbitmqvhost.users import Users, UserTerms
-from workflows.reconcile.observed import Key, Seen, child_of
+from workflows.rabbitmqvhost.bus import BrokerReport
+from workflows.rabbitmqvhost.cluster import BrokerCluster, service_of
+from workflows.rabbitmqvhost.users import UserGenerations, UserTerms
+from workflows.reconcile.observed import ObjectKey, Observed, child_of
 from workflows.reconcile.order import OrderRef
 
 NOW = datetime(2026, 6, 1, tzinfo=UTC)
@@ -33,7 +33,7 @@ def plane(endpoint=""):
 def bus(annotations=None, *, host=SERVICE.host, port="5672", names=(), config="", **spec):
     meta = {"name": "rabbitmq", "namespace": "openstack", "annotations": annotations or {}}
     live = child_of(RABBITMQ_CLUSTER, {"metadata": meta, "spec": {**spec, "rabbitmq": {"additionalConfig": config}}})
-    return Bus(live, service_of(live, host, port), names)
+    return BrokerCluster(live, service_of(live, host, port), names)
 
 
 MADE = topology.Topology(Manifests(topology.marks(ORDER, "uid"), plane()), "rabbitmq")
@@ -149,7 +149,7 @@ def users(made, *, declared=1, age=1, grace=None, interval="720h", others=(), lo
     """`made` are the generations with children. The live one is 2, and `age` days old."""
     kinds = {SECRET: MADE.secret, BROKER_USER: MADE.user, BROKER_PERMISSION: MADE.permission}
     bodies = [build(number) for kind, build in kinds.items() for number in made if (kind, number) not in lost]
-    children = {Key.of(each): child_of(each["kind"], {**each, "data": {"password": "eA=="}}) for each in bodies}
+    children = {ObjectKey.of(each): child_of(each["kind"], {**each, "data": {"password": "eA=="}}) for each in bodies}
     previous = {} if grace is None else {"previous_generation": 1, "previous_delete_at": NOW + timedelta(hours=grace)}
     status = (
         CredentialStatus(generation=2, last_rotation=NOW - timedelta(days=age), **previous)
@@ -159,9 +159,9 @@ def users(made, *, declared=1, age=1, grace=None, interval="720h", others=(), lo
     terms = UserTerms(
         children=MADE.children, delivered=delivered_reference(ORDER), schedule=Schedule(interval=interval),
         declared=declared,
-        topology=MADE, bus=bus(), answers=Answers(others=frozenset(others)),
+        topology=MADE, bus=bus(), answers=BrokerReport(others=frozenset(others)),
     )  # fmt: skip
-    return Users(terms, status, Seen(children=children, now=NOW)).recovered()
+    return UserGenerations(terms, status, Observed(children=children, now=NOW)).recovered()
 
 
 @pytest.mark.row("Q11")

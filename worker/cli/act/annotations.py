@@ -16,9 +16,9 @@ from typing import Self
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import kubeconfig, lookup, orders
-from worker.cli.errors import NotDone, complain
+from worker.cli.clients import CliClients, forbidden
+from worker.cli.errors import CommandError, complain
 from worker.cli.orders import Order
-from worker.cli.reach import Reach, forbidden
 from workflows.api.controlplane import is_paused
 from workflows.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE
 from workflows.api.requests import LAST_RESYNC, RESYNC_REQUESTED
@@ -29,13 +29,13 @@ _QUIET_SECONDS = 3.0
 _POLL_SECONDS = 0.3
 
 
-class Subject:
+class SelectedOrder:
     """The order that a command acts on, as it was read last.
 
     gone  it was deleted meanwhile, and `raw` is its last state
     """
 
-    def __init__(self, reach: Reach, cluster: Cluster, ref: OrderRef, raw: Object) -> None:
+    def __init__(self, reach: CliClients, cluster: Cluster, ref: OrderRef, raw: Object) -> None:
         self.ref = ref
         self.kind = reach.registry[ref.kind]
         self.raw = raw
@@ -45,8 +45,8 @@ class Subject:
         self._handled_before = self.status.get(LAST_RESYNC)
 
     @classmethod
-    async def read(cls, reach: Reach, ref: OrderRef) -> Self:
-        """Reads the order. Raises NotDone if it does not exist."""
+    async def read(cls, reach: CliClients, ref: OrderRef) -> Self:
+        """Reads the order. Raises CommandError if it does not exist."""
         cluster = await lookup.home(reach, ref)
         return cls(reach, cluster, ref, await lookup.existing(reach, cluster, ref))
 
@@ -136,8 +136,8 @@ class Subject:
         options = kubeconfig.options(*self._reach.cluster_options)
         return shlex.join(("c5c3-orders", verb, self.ref.workflow_id, *options))
 
-    def keeps_changing(self) -> NotDone:
-        return NotDone(f"{self.ref.workflow_id} keeps changing and could not be annotated; try again")
+    def keeps_changing(self) -> CommandError:
+        return CommandError(f"{self.ref.workflow_id} keeps changing and could not be annotated; try again")
 
     def unanswered(self, seconds: float) -> str:
         """Returns the error after a timeout. It names no cause, because a Ready order reports a failed step late."""

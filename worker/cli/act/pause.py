@@ -6,9 +6,9 @@ from contextlib import suppress
 
 from activities.clients.errors import ClusterError
 from worker.cli import show
-from worker.cli.act.annotations import ATTEMPTS, Subject
+from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
+from worker.cli.clients import CliClients
 from worker.cli.errors import complain
-from worker.cli.reach import Reach
 from worker.cli.rotations import describe_expiry, expiry_of_order
 from workflows.api.controlplane import PAUSED, is_paused
 from workflows.api.kinds import CONTROL_PLANE
@@ -24,16 +24,16 @@ class PauseResult(Model):
     changed: bool
 
 
-async def pause(reach: Reach, *, ref: OrderRef, output: str) -> int:
-    subject = await Subject.read(reach, ref)
+async def pause(reach: CliClients, *, ref: OrderRef, output: str) -> int:
+    subject = await SelectedOrder.read(reach, ref)
     result = await _set_paused(subject, paused=True)
     _print(result, "paused" if result.changed else "already paused", output)
     _warn_of_expiry(subject)
     return 0
 
 
-async def unpause(reach: Reach, *, ref: OrderRef, output: str) -> int:
-    subject = await Subject.read(reach, ref)
+async def unpause(reach: CliClients, *, ref: OrderRef, output: str) -> int:
+    subject = await SelectedOrder.read(reach, ref)
     result = await _set_paused(subject, paused=False)
     await _warn_of_paused_plane(reach, *plane_of(subject.raw))
     _print(result, "unpaused" if result.changed else "was not paused", output)
@@ -47,7 +47,7 @@ def _print(result: PauseResult, state: str, output: str) -> None:
         print(f"{result.order}: {state}")
 
 
-async def _set_paused(subject: Subject, *, paused: bool) -> PauseResult:
+async def _set_paused(subject: SelectedOrder, *, paused: bool) -> PauseResult:
     changed = subject.paused != paused
     for _ in range(ATTEMPTS):
         if await subject.annotate({PAUSED: "true" if paused else None}):
@@ -57,7 +57,7 @@ async def _set_paused(subject: Subject, *, paused: bool) -> PauseResult:
     return PauseResult(order=subject.ref.workflow_id, paused=paused, changed=changed)
 
 
-def _warn_of_expiry(subject: Subject) -> None:
+def _warn_of_expiry(subject: SelectedOrder) -> None:
     unpause_command = f"`{subject.suggest('unpause')}`"
     if subject.kind.resource == CONTROL_PLANE:
         complain(
@@ -71,7 +71,7 @@ def _warn_of_expiry(subject: Subject) -> None:
         )
 
 
-async def _warn_of_paused_plane(reach: Reach, namespace: str, name: str) -> None:
+async def _warn_of_paused_plane(reach: CliClients, namespace: str, name: str) -> None:
     with suppress(ClusterError):  # a tenant may not read the plane
         plane = await (await reach.clusters()).management.get(CONTROL_PLANE, namespace, name)
         if plane and is_paused(plane["metadata"].get("annotations")):

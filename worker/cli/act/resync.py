@@ -12,9 +12,9 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig
 from worker.cli import orders, show
 from worker.cli.act import updates
-from worker.cli.act.annotations import ATTEMPTS, Subject, waiting
-from worker.cli.errors import NotDone, complain
-from worker.cli.reach import Reach
+from worker.cli.act.annotations import ATTEMPTS, SelectedOrder, waiting
+from worker.cli.clients import CliClients
+from worker.cli.errors import CommandError, complain
 from workflows.api.meta import Model, find
 from workflows.api.requests import LAST_RESYNC
 from workflows.keystone import findings
@@ -22,7 +22,7 @@ from workflows.reconcile.conditions import READY
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import Verdict
 from workflows.run import display
-from workflows.run.schedule import Result
+from workflows.run.schedule import ReconcileResult
 from workflows.run.state import Described
 
 _DETAIL_SECONDS = 2.0
@@ -30,7 +30,7 @@ _POLL_SECONDS = 1.0
 _ONCE_A_MINUTE = "An order is checked against Keystone at most once a minute"
 
 
-class Resynced(Model):
+class ResyncResult(Model):
     """The result of `resync`. `found` is None if the command did not wait."""
 
     order: str
@@ -43,7 +43,7 @@ class Resynced(Model):
         return 0 if reasons.isdisjoint({*findings.REASONS, findings.UNCHECKED}) else 1
 
 
-async def run(reach: Reach, *, ref: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
+async def run(reach: CliClients, *, ref: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
     result = await _resync(reach, ref, None if no_wait else timeout)
     if output in show.DATA:
         show.data(result, output)
@@ -52,10 +52,10 @@ async def run(reach: Reach, *, ref: OrderRef, timeout: float, no_wait: bool, out
     return result.exit_code
 
 
-async def _resync(reach: Reach, ref: OrderRef, seconds: float | None) -> Resynced:
-    """Requests a full reconciliation and, if `seconds` is given, waits for its result. Raises NotDone."""
+async def _resync(reach: CliClients, ref: OrderRef, seconds: float | None) -> ResyncResult:
+    """Requests a full reconciliation and, if `seconds` is given, waits for its result. Raises CommandError."""
     try:
-        subject = await Subject.read(reach, ref)
+        subject = await SelectedOrder.read(reach, ref)
         if await updates.is_needed(reach, subject):
             return await _by_temporal(reach, ref, seconds)
         await _request(subject)
@@ -64,57 +64,57 @@ async def _resync(reach: Reach, ref: OrderRef, seconds: float | None) -> Resynce
             raise
         return await _by_temporal(reach, ref, seconds)
     if seconds is None:
-        return Resynced(order=ref.workflow_id)
+        return ResyncResult(order=ref.workflow_id)
     if await subject.cannot_answer():
         complain(f"Cannot wait for the result, because the installed {ref.kind} CRD has no {LAST_RESYNC} field.")
-        return Resynced(order=ref.workflow_id)
+        return ResyncResult(order=ref.workflow_id)
     asks_keystone = subject.kind.inspection is not None
     try:
         async with waiting(f"the result. {_ONCE_A_MINUTE}" if asks_keystone else "a worker to respond", seconds):
             await _answer(subject)
     except TimeoutError:
         hint = f". {_ONCE_A_MINUTE}, so the result can take 90 seconds" if asks_keystone else ""
-        raise NotDone(subject.unanswered(seconds) + hint) from None
-    return Resynced(order=ref.workflow_id, found=await _with_detail(reach, _described(subject)))
+        raise CommandError(subject.unanswered(seconds) + hint) from None
+    return ResyncResult(order=ref.workflow_id, found=await _with_detail(reach, _described(subject)))
 
 
-async def _request(subject: Subject) -> None:
+async def _request(subject: SelectedOrder) -> None:
     ref = subject.ref
     if not subject.kind.selects(subject.raw):
-        raise NotDone(f"{ref.workflow_id} is managed by another operator")
+        raise CommandError(f"{ref.workflow_id} is managed by another operator")
     if subject.order.deleting and not subject.order.finalized:
-        raise NotDone(f"{ref.workflow_id} is being deleted, and is only waiting for other controllers' finalizers")
+        raise CommandError(f"{ref.workflow_id} is being deleted, and is only waiting for other controllers' finalizers")
     for _ in range(ATTEMPTS):
         if await subject.request({}) or subject.gone:
             return
     raise subject.keeps_changing()
 
 
-async def _answer(subject: Subject) -> None:
+async def _answer(subject: SelectedOrder) -> None:
     while not (subject.is_answered or _is_released(subject)):
         if subject.is_withdrawn:
             await subject.request({})
         await subject.poll()
 
 
-def _is_released(subject: Subject) -> bool:
+def _is_released(subject: SelectedOrder) -> bool:
     """True if the order is gone, or is being deleted and has lost our finalizer. No worker will answer for it."""
     return subject.gone or (subject.order.deleting is not None and not subject.order.finalized)
 
 
-async def _by_temporal(reach: Reach, ref: OrderRef, seconds: float | None) -> Resynced:
+async def _by_temporal(reach: CliClients, ref: OrderRef, seconds: float | None) -> ResyncResult:
     if seconds is None:
         await updates.signal_resync(reach, ref)
-        return Resynced(order=ref.workflow_id)
+        return ResyncResult(order=ref.workflow_id)
     deadline = time.monotonic() + seconds
     described = await updates.update(reach, ref, "resync_now", Described, seconds)
     if described.pending:
         described = await _once_answered(reach, ref, max(round(deadline - time.monotonic()), 0))
-    return Resynced(order=ref.workflow_id, found=described)
+    return ResyncResult(order=ref.workflow_id, found=described)
 
 
-async def _once_answered(reach: Reach, ref: OrderRef, seconds: float) -> Described:
-    """Queries the order's run until its check of Keystone is complete, and returns the result. Raises NotDone.
+async def _once_answered(reach: CliClients, ref: OrderRef, seconds: float) -> Described:
+    """Queries the order's run until its check of Keystone is complete, and returns the result. Raises CommandError.
 
     The update `resync_now` can return before that, because an order asks Keystone at most once a minute.
     """
@@ -127,15 +127,15 @@ async def _once_answered(reach: Reach, ref: OrderRef, seconds: float) -> Describ
                 if not described.pending:
                     return described
     except TimeoutError:
-        raise NotDone(
+        raise CommandError(
             f"{ref.workflow_id} has no result yet. {_ONCE_A_MINUTE}, and the request remains pending"
         ) from None
 
 
-def _described(subject: Subject) -> Described:
+def _described(subject: SelectedOrder) -> Described:
     """Returns the result of the last reconciliation, as far as the status has it."""
     order = subject.order
-    phase = display.phase(Result(tearing_down=subject.gone or order.deleting is not None))
+    phase = display.phase(ReconcileResult(tearing_down=subject.gone or order.deleting is not None))
     if _is_released(subject):
         return Described(order=subject.ref.workflow_id, phase=phase, note="Nothing is left to do for this order.")
     conditions = orders.conditions_of(subject.raw)
@@ -153,7 +153,7 @@ def _described(subject: Subject) -> Described:
     return Described(order=subject.ref.workflow_id, phase=phase, verdicts=verdicts, ready=order.ready, note=note)
 
 
-async def _with_detail(reach: Reach, from_status: Described) -> Described:
+async def _with_detail(reach: CliClients, from_status: Described) -> Described:
     """Returns `from_status` with details that only the run has: what it waits for, and when it checks again.
 
     Without a Temporal address from the user, or without a matching answer, it returns `from_status` unchanged.
@@ -173,7 +173,7 @@ async def _with_detail(reach: Reach, from_status: Described) -> Described:
     return from_status
 
 
-def _print(out: Console, result: Resynced) -> None:
+def _print(out: Console, result: ResyncResult) -> None:
     described = result.found
     if described is None:
         show.paragraph(out, f"{result.order}: reconciliation requested")

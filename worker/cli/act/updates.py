@@ -9,18 +9,18 @@ from temporalio.client import Client, WorkflowUpdateFailedError, WorkflowUpdateR
 from temporalio.service import RPCError, RPCStatusCode
 
 from activities.clients.kube.clusters import BadKubeconfig
-from worker.cli.act.annotations import Subject, waiting
-from worker.cli.errors import NotDone
+from worker.cli.act.annotations import SelectedOrder, waiting
+from worker.cli.clients import CliClients, forbidden
+from worker.cli.errors import CommandError
 from worker.cli.explain import runs
 from worker.cli.orders import age
-from worker.cli.reach import Reach, forbidden
 from worker.runtime.temporal import TemporalUnusable
 from workflows.reconcile.order import RESYNC, OrderRef
 
 Response = TypeVar("Response")
 
 
-async def can_replace(reach: Reach, error: Exception) -> bool:
+async def can_replace(reach: CliClients, error: Exception) -> bool:
     """True if a request that failed with `error` can be sent through Temporal instead of as an annotation.
 
     That is so if the user has no kubeconfig or may not write the order, and has named a Temporal that answers.
@@ -29,7 +29,7 @@ async def can_replace(reach: Reach, error: Exception) -> bool:
     return lacks_access and await _is_available(reach)
 
 
-async def is_needed(reach: Reach, subject: Subject) -> bool:
+async def is_needed(reach: CliClients, subject: SelectedOrder) -> bool:
     """True if the request must go through Temporal, because the order's CRD is too old for requests by annotation.
 
     It is False unless the user has named a Temporal that answers.
@@ -37,7 +37,7 @@ async def is_needed(reach: Reach, subject: Subject) -> bool:
     return reach.names_temporal and await subject.cannot_answer() and await _is_available(reach)
 
 
-async def _is_available(reach: Reach) -> bool:
+async def _is_available(reach: CliClients) -> bool:
     if not reach.names_temporal:
         return False
     try:
@@ -47,7 +47,7 @@ async def _is_available(reach: Reach) -> bool:
     return True
 
 
-async def signal_resync(reach: Reach, ref: OrderRef) -> None:
+async def signal_resync(reach: CliClients, ref: OrderRef) -> None:
     client = await reach.temporal()
     try:
         await client.get_workflow_handle(ref.workflow_id).signal(RESYNC)
@@ -57,7 +57,7 @@ async def signal_resync(reach: Reach, ref: OrderRef) -> None:
         raise
 
 
-async def update(reach: Reach, ref: OrderRef, name: str, answer: type[Response], seconds: float) -> Response:
+async def update(reach: CliClients, ref: OrderRef, name: str, answer: type[Response], seconds: float) -> Response:
     client = await reach.temporal()
     handle: Any = client.get_workflow_handle(ref.workflow_id)
     try:
@@ -65,17 +65,17 @@ async def update(reach: Reach, ref: OrderRef, name: str, answer: type[Response],
             result: Response = await handle.execute_update(name, result_type=answer)
             return result
     except (TimeoutError, WorkflowUpdateRPCTimeoutOrCancelledError):
-        raise NotDone(await _no_answer(client, reach.settings.task_queue, ref, seconds)) from None
+        raise CommandError(await _no_answer(client, reach.settings.task_queue, ref, seconds)) from None
     except WorkflowUpdateFailedError as error:
-        raise NotDone(getattr(error.cause, "message", None) or str(error.cause)) from None
+        raise CommandError(getattr(error.cause, "message", None) or str(error.cause)) from None
     except RPCError as error:
         if error.status == RPCStatusCode.NOT_FOUND:
             raise _no_run(reach, ref) from None
         raise
 
 
-def _no_run(reach: Reach, ref: OrderRef) -> NotDone:
-    return NotDone(
+def _no_run(reach: CliClients, ref: OrderRef) -> CommandError:
+    return CommandError(
         f"no workflow is running for {ref.workflow_id} in Temporal namespace {reach.settings.temporal_namespace}"
     )
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from worker.cli.audit.finding import AuditFinding, Problem
-from worker.cli.audit.inventory import Inventory, Owned
+from worker.cli.audit.inventory import Inventory, OwnedChild
 from worker.cli.audit.keystone import Grant, KeystoneState
 from worker.cli.keystone import login
 from workflows.api import kinds
@@ -21,7 +21,7 @@ _DELETE = "If that is not intended, delete it permanently"
 
 
 def findings(
-    plane: ControlPlane, inventory: Inventory, own: Mapping[str, Mapping[str, Owned]], state: KeystoneState
+    plane: ControlPlane, inventory: Inventory, own: Mapping[str, Mapping[str, OwnedChild]], state: KeystoneState
 ) -> Iterator[AuditFinding]:
     """Yields each role and credential that is missing, not revoked, or granted without an order.
 
@@ -39,13 +39,13 @@ def findings(
     yield from _unordered_logins(own["user"], inventory.children, state)
 
 
-def ordered_grants(children: Sequence[Owned]) -> set[Grant]:
+def ordered_grants(children: Sequence[OwnedChild]) -> set[Grant]:
     """Returns the grants that orders keep. The probe of a refused order has found a grant that no order has made."""
     assignments = (owned for owned in children if owned.child.kind == kinds.KORC_ROLE_ASSIGNMENT)
     return {_grant_of(owned) for owned in assignments if not owned.child.spec.get("import")}
 
 
-def users_of(some: Sequence[Owned], children: Sequence[Owned]) -> set[str]:
+def users_of(some: Sequence[OwnedChild], children: Sequence[OwnedChild]) -> set[str]:
     """Returns the Keystone ids of the users that the children in `some` concern.
 
     A User concerns itself, and an ApplicationCredential concerns the user who owns it.
@@ -57,20 +57,20 @@ def users_of(some: Sequence[Owned], children: Sequence[Owned]) -> set[str]:
     return users | {_user_of(owned, ids) for owned in some if owned.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
 
 
-def not_revoked(owned: Owned, text: str, remedy: str) -> AuditFinding:
+def not_revoked(owned: OwnedChild, text: str, remedy: str) -> AuditFinding:
     return owned.finding(Problem.NOT_REVOKED, f"{text}, although the namespace's access is revoked", remedy)
 
 
-def _ids(children: Sequence[Owned]) -> Ids:
+def _ids(children: Sequence[OwnedChild]) -> Ids:
     return {(owned.child.kind, owned.child.metadata.name): owned.child.status.id for owned in children}
 
 
-def _user_of(credential: Owned, ids: Ids) -> str:
+def _user_of(credential: OwnedChild, ids: Ids) -> str:
     declared = credential.child.spec.get("resource") or {}
     return ids.get((kinds.KORC_USER, declared.get("userRef", "")), "")
 
 
-def _grant_of(assignment: Owned) -> Grant:
+def _grant_of(assignment: OwnedChild) -> Grant:
     """Returns the grant that K-ORC reports for a RoleAssignment. One that CobaltCore made may be on a domain."""
     reported = assignment.child.status.resource
     actor = "group" if reported.get("groupID") else "user"
@@ -97,7 +97,7 @@ def _command(verb: str, grant: Grant) -> str:
 
 
 def _ordered_roles(
-    children: Sequence[Owned], granted: set[Grant], inventory: Inventory, state: KeystoneState
+    children: Sequence[OwnedChild], granted: set[Grant], inventory: Inventory, state: KeystoneState
 ) -> Iterator[AuditFinding]:
     for owned in children:
         if owned.child.kind != kinds.KORC_ROLE_ASSIGNMENT or owned.child.spec.get("import"):
@@ -124,7 +124,7 @@ def _ordered_roles(
 
 
 def _ordered_credentials(
-    children: Sequence[Owned], inventory: Inventory, state: KeystoneState
+    children: Sequence[OwnedChild], inventory: Inventory, state: KeystoneState
 ) -> Iterator[AuditFinding]:
     ids = _ids(children)
     for owned in children:
@@ -147,7 +147,7 @@ def _ordered_credentials(
             yield owned.finding(Problem.MISSING, f"{named} is not in Keystone", remedy, confirmable=True)
 
 
-def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Grant]) -> dict[Grant, Owned]:
+def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Grant]) -> dict[Grant, OwnedChild]:
     """Returns the inherited grants that have the role, actor and project of an ordered one, each with that child.
 
     K-ORC mistakes such a grant for the ordered one. See `workflows.keystone.teardown.inherited_role`.
@@ -176,7 +176,7 @@ def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Gra
     return mistaken
 
 
-def _inherited(owned: Owned, grant: Grant, state: KeystoneState) -> AuditFinding:
+def _inherited(owned: OwnedChild, grant: Grant, state: KeystoneState) -> AuditFinding:
     text = (
         f"{_actor(grant, state)} has {_role_and_place(grant, state)} as an inherited grant. K-ORC mistakes it for the"
         " ordered role, and can neither grant nor revoke that role"
@@ -186,7 +186,7 @@ def _inherited(owned: Owned, grant: Grant, state: KeystoneState) -> AuditFinding
 
 
 def _unordered_role(
-    grant: Grant, own: Mapping[str, Mapping[str, Owned]], state: KeystoneState
+    grant: Grant, own: Mapping[str, Mapping[str, OwnedChild]], state: KeystoneState
 ) -> Iterator[AuditFinding]:
     """Reports a grant that no order has asked for, but only if an order has made its user or its project."""
     owned = own["user"].get(grant.actor_id) or own["project"].get(grant.scope_id)
@@ -197,7 +197,7 @@ def _unordered_role(
 
 
 def _unordered_logins(
-    users: Mapping[str, Owned], children: Sequence[Owned], state: KeystoneState
+    users: Mapping[str, OwnedChild], children: Sequence[OwnedChild], state: KeystoneState
 ) -> Iterator[AuditFinding]:
     """Reports the group memberships, credentials and trusts that ordered users have, and that no order asked for.
 

@@ -16,16 +16,16 @@ from rich.console import Console
 from activities.clients.kube.clusters import Clusters
 from worker.cli import show
 from worker.cli.audit import compare, connections, imports, keystone, openbao, resync
-from worker.cli.audit.finding import Audited, AuditFinding, Compared, Problem
+from worker.cli.audit.finding import AuditFinding, AuditReport, ComparisonResult, Problem
 from worker.cli.audit.inventory import Inventory, labelled_as, read_inventory
-from worker.cli.audit.keystone import Accepted
+from worker.cli.audit.keystone import AcceptedAccess
+from worker.cli.clients import CliClients, cause
 from worker.cli.doctor.check import CheckState
 from worker.cli.doctor.orders import leftovers
-from worker.cli.errors import NotDone, complain
-from worker.cli.keystone import config, stored
+from worker.cli.errors import CommandError, complain
+from worker.cli.keystone import config, stored_credential
 from worker.cli.keystone.config import AdminCloud
-from worker.cli.reach import Reach, cause
-from workflows.api import probed
+from workflows.api import probed_login
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_GROUP
 from workflows.declaration.kind import Registry
@@ -37,12 +37,12 @@ _CHILDREN = "children"
 _OPENBAO = "OpenBao"
 _CONNECTIONS = "connections"
 
-Results = dict[str, Compared]
+Results = dict[str, ComparisonResult]
 """The results by the comparison's name: one of the constants above, or a plane's NAMESPACE/NAME for its Keystone."""
 
 
 async def run(
-    reach: Reach,
+    reach: CliClients,
     *,
     plane: str | None,
     os_cloud: str | None,
@@ -51,7 +51,7 @@ async def run(
     accepted_trustees: Sequence[str] = (),
     output: str,
 ) -> int:
-    accepted = Accepted(accepted_roles, accepted_trustees)
+    accepted = AcceptedAccess(accepted_roles, accepted_trustees)
     result = await audited(reach, plane, os_cloud, with_resync=with_resync, accepted=accepted)
     if output in show.DATA:
         show.data(result, output)
@@ -61,13 +61,13 @@ async def run(
 
 
 async def audited(
-    reach: Reach,
+    reach: CliClients,
     plane: str | None,
     os_cloud: str | None,
     *,
     with_resync: bool = False,
-    accepted: Accepted | None = None,
-) -> Audited:
+    accepted: AcceptedAccess | None = None,
+) -> AuditReport:
     """Compares Keystone and OpenBao with the orders, and returns the differences.
 
     plane     NAME or NAMESPACE/NAME, and None for all
@@ -77,13 +77,13 @@ async def audited(
     clusters = await reach.clusters()
     registry = Registry(*(workflow for workflow in reach.registry.workflows if workflow.kind.removal))
     shared_types = reach.settings.shared_types
-    audit = _Audit(clusters, registry, plane, cloud, shared_types, accepted or Accepted(), *reach.cluster_options)
+    audit = _Audit(clusters, registry, plane, cloud, shared_types, accepted or AcceptedAccess(), *reach.cluster_options)
     try:
         inventory, results = await audit.run()
-    except NotDone:
+    except CommandError:
         raise
     except Exception as error:
-        return Audited(clean=False, complete=False, orders=0, errors=(f"nothing was audited: {cause(error)}",))
+        return AuditReport(clean=False, complete=False, orders=0, errors=(f"nothing was audited: {cause(error)}",))
 
     findings = {finding for result in results.values() for finding in result.findings}
     errors = [failure.sentence for failure in inventory.unread]
@@ -93,7 +93,7 @@ async def audited(
         read_whole = {key for key, result in results.items() if not result.errors}
         resynced, failures = await resync.request(reach, resync.due(inventory, findings, read_whole))
         errors += failures
-    return Audited(
+    return AuditReport(
         clean=not (findings or errors),
         complete=not errors,
         orders=sum(order.control_plane in results for order in inventory.orders),
@@ -118,7 +118,7 @@ class _Audit:
     plane: str | None
     cloud: AdminCloud | None
     shared_types: Collection[str]
-    accepted: Accepted
+    accepted: AcceptedAccess
     kubeconfig: Path | None
     context: str | None
 
@@ -141,23 +141,23 @@ class _Audit:
         comparisons = self._comparisons(inventory, suspects)
         second = await _run_all({name: comparison for name, comparison in comparisons.items() if name in doubtful})
         for name, earlier in doubtful.items():
-            again = second.get(name, Compared())  # a plane may have been deleted
+            again = second.get(name, ComparisonResult())  # a plane may have been deleted
             first[name].findings = [finding for finding in again.findings if finding in earlier]
             first[name].errors += [error for error in again.errors if error not in first[name].errors]
         return inventory, first
 
     def _comparisons(
         self, inventory: Inventory, suspects: Collection[str] | None
-    ) -> dict[str, Callable[[], Awaitable[Compared]]]:
+    ) -> dict[str, Callable[[], Awaitable[ComparisonResult]]]:
         planes = _selected(inventory.planes, self.plane, one=self.cloud is not None)
         in_turn = asyncio.Lock()  # planes may share a Keystone
 
-        async def in_keystone(plane: ControlPlane) -> Compared:
+        async def in_keystone(plane: ControlPlane) -> ComparisonResult:
             async with in_turn:
                 try:
                     result = await self._in_keystone(plane, inventory, suspects)
                 except Exception as error:
-                    result = Compared(errors=[cause(error)])
+                    result = ComparisonResult(errors=[cause(error)])
             result.errors = [f"ControlPlane {plane.key}: {line}" for line in result.errors]
             result.skipped = [f"ControlPlane {plane.key}: {line}" for line in result.skipped]
             return result
@@ -169,53 +169,53 @@ class _Audit:
             _CONNECTIONS: partial(self._connections, planes),
         }
 
-    async def _children(self, planes: list[ControlPlane], inventory: Inventory) -> Compared:
+    async def _children(self, planes: list[ControlPlane], inventory: Inventory) -> ComparisonResult:
         existing = {labelled_as(ref) for ref in inventory.refs.values()} | {order.ref for order in inventory.orders}
         searched = await leftovers.search(self.clusters, self.registry, existing)
         findings = list(_childless(inventory, planes, self.registry))
         for check in searched.left:
             if check.state is CheckState.FAIL:
                 findings.append(AuditFinding(problem=Problem.LEFT_OVER, text=check.text, remedy=check.remedy))
-        return Compared(findings=findings, errors=[*searched.forbidden, *searched.failed])
+        return ComparisonResult(findings=findings, errors=[*searched.forbidden, *searched.failed])
 
-    async def _in_openbao(self, planes: list[ControlPlane], inventory: Inventory) -> Compared:
+    async def _in_openbao(self, planes: list[ControlPlane], inventory: Inventory) -> ComparisonResult:
         bao = openbao.client()
         if bao is None:
-            return Compared(skipped=["OpenBao was not audited: set BAO_ADDR and BAO_TOKEN"])
+            return ComparisonResult(skipped=["OpenBao was not audited: set BAO_ADDR and BAO_TOKEN"])
         if inventory.unread:
             # The role and the backup of an order that was not listed would look left over.
-            return Compared(errors=["OpenBao was not audited, because some orders could not be read"])
+            return ComparisonResult(errors=["OpenBao was not audited, because some orders could not be read"])
         return await openbao.compared(bao, self.clusters.management, planes, inventory, self.registry)
 
-    async def _connections(self, planes: list[ControlPlane]) -> Compared:
+    async def _connections(self, planes: list[ControlPlane]) -> ComparisonResult:
         bao = openbao.client()
         if bao is None:
-            return Compared()  # `_in_openbao` reports that OpenBao was skipped
+            return ComparisonResult()  # `_in_openbao` reports that OpenBao was skipped
         access = connections.access_options(self.kubeconfig, self.context, bao.adapter.namespace)
         return await connections.compared(bao, self.clusters.management, planes, access)
 
     async def _in_keystone(
         self, plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None
-    ) -> Compared:
+    ) -> ComparisonResult:
         wanted = compare.wanted(plane, inventory, suspects, self.accepted)
         if self.cloud is None and gates.admin_credential(plane):
             if any(wanted.ids.values()):
-                raise NotDone(
+                raise CommandError(
                     "Keystone was not audited, because the admin credential is not ready: pass one with --os-cloud"
                 )
-            return Compared()  # a plane that is not ready and has no resources may have no Keystone at all
+            return ComparisonResult()  # a plane that is not ready and has no resources may have no Keystone at all
         management = self.clusters.management
-        record = await stored.record_of(management, plane)
+        record = await stored_credential.record_of(management, plane)
         if record is not None:
-            plane = probed.as_probed(plane, record)
+            plane = probed_login.as_probed(plane, record)
 
         if self.cloud is not None:
             state = await asyncio.to_thread(keystone.read, self.cloud, wanted, plane.keystone_id)
         else:
-            async with stored.korcs_cloud(management, plane) as korcs:
+            async with stored_credential.korcs_cloud(management, plane) as korcs:
                 state = await asyncio.to_thread(keystone.read, korcs, wanted, plane.keystone_id)
         differences = list(compare.findings(plane, inventory, state, self.shared_types))
-        return Compared(
+        return ComparisonResult(
             findings=[difference for difference in differences if not difference.is_note],
             notes=[difference for difference in differences if difference.is_note],
             errors=state.errors,
@@ -223,14 +223,14 @@ class _Audit:
         )
 
 
-async def _run_all(comparisons: dict[str, Callable[[], Awaitable[Compared]]]) -> Results:
+async def _run_all(comparisons: dict[str, Callable[[], Awaitable[ComparisonResult]]]) -> Results:
     """Runs the comparisons concurrently, because each reads another system. One that fails does not stop others."""
 
-    async def run(comparison: Callable[[], Awaitable[Compared]]) -> Compared:
+    async def run(comparison: Callable[[], Awaitable[ComparisonResult]]) -> ComparisonResult:
         try:
             return await comparison()
         except Exception as error:
-            return Compared(errors=[cause(error)])
+            return ComparisonResult(errors=[cause(error)])
 
     return dict(zip(comparisons, await asyncio.gather(*map(run, comparisons.values())), strict=True))
 
@@ -239,9 +239,9 @@ def _selected(planes: list[ControlPlane], wanted: str | None, *, one: bool) -> l
     selected = [plane for plane in planes if wanted in (None, plane.key, plane.metadata.name)]
     known = ", ".join(plane.key for plane in planes) or "none"
     if wanted and not selected:
-        raise NotDone(f"there is no ControlPlane {wanted}. Available: {known}")
+        raise CommandError(f"there is no ControlPlane {wanted}. Available: {known}")
     if one and len(selected) > 1:
-        raise NotDone(f"--os-cloud applies to a single ControlPlane: add --plane with one of {known}", 2)
+        raise CommandError(f"--os-cloud applies to a single ControlPlane: add --plane with one of {known}", 2)
     return selected
 
 
@@ -265,7 +265,7 @@ def _childless(inventory: Inventory, planes: list[ControlPlane], registry: Regis
             )
 
 
-def _print_report(out: Console, result: Audited) -> None:
+def _print_report(out: Console, result: AuditReport) -> None:
     """Prints two lines for each note and finding. They are not wrapped, so that they can be searched and copied."""
     for finding in (*result.notes, *result.findings):
         label = "note" if finding.is_note else finding.problem.value

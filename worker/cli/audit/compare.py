@@ -13,8 +13,8 @@ from os_service_types import ServiceTypes
 
 from worker.cli.audit import access, imports
 from worker.cli.audit.finding import AuditFinding, Problem
-from worker.cli.audit.inventory import Inventory, Owned
-from worker.cli.audit.keystone import NOUNS, Accepted, KeystoneState, ToRead
+from worker.cli.audit.inventory import Inventory, OwnedChild
+from worker.cli.audit.keystone import NOUNS, AcceptedAccess, KeystoneState, ResourcesToRead
 from worker.cli.keystone.lists import Row
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
@@ -43,11 +43,11 @@ _ELSEWHERE = (
     " Only if the resources no longer exist: "
 )
 
-Resources = dict[str, dict[str, Owned]]
+Resources = dict[str, dict[str, OwnedChild]]
 """Managed children, by noun and Keystone id."""
 
 
-def resources(children: Sequence[Owned]) -> Resources:
+def resources(children: Sequence[OwnedChild]) -> Resources:
     by_noun: Resources = {noun: {} for noun in NOUNS}
     for owned in children:
         if owned.child.kind in _NOUN_OF and owned.child.status.id and not owned.child.spec.get("import"):
@@ -55,7 +55,9 @@ def resources(children: Sequence[Owned]) -> Resources:
     return by_noun
 
 
-def wanted(plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None, accepted: Accepted) -> ToRead:
+def wanted(
+    plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None, accepted: AcceptedAccess
+) -> ResourcesToRead:
     """Returns what has to be read from the plane's Keystone.
 
     suspects  in the second pass, the workflow ids with a finding. Only their users' groups and credentials are read
@@ -68,7 +70,7 @@ def wanted(plane: ControlPlane, inventory: Inventory, suspects: Collection[str] 
     ids = {noun: set(by_id) for noun, by_id in own.items()}
     imported = {owned.child.status.id for owned in imports.projects(children)}
     ids["project"] |= imported
-    return ToRead(
+    return ResourcesToRead(
         ids=ids,
         existing=imported - own["project"].keys(),
         named={(noun, owned.child.status.id) for noun, owned in imports.by_name(children)},
@@ -112,50 +114,50 @@ def findings(
     yield from _projects_without_order(inventory, of_all_planes, state)
 
 
-def _lacks_everything(needed: Sequence[tuple[str, Owned]], state: KeystoneState) -> bool:
+def _lacks_everything(needed: Sequence[tuple[str, OwnedChild]], state: KeystoneState) -> bool:
     """True if Keystone has none of the plane's resources. That suggests that the wrong Keystone was read."""
     return not any(owned.child.status.id in state.rows[noun] for noun, owned in needed)
 
 
-def _named(noun: str, owned: Owned) -> str:
+def _named(noun: str, owned: OwnedChild) -> str:
     declared = _declared(owned)
     name = declared.get("interface") or declared.get("name") or adoption.name_of(owned.child)
     return f"{noun} {name!r} ({owned.child.status.id})"
 
 
-def _declared(owned: Owned) -> Row:
+def _declared(owned: OwnedChild) -> Row:
     """Returns the fields that the resource should have in Keystone. For an import, that is only its name."""
     if owned.child.spec.get("import"):
         return {field: value for field, value in owned.child.status.resource.items() if field == "name"}
     return owned.child.spec.get("resource") or {}
 
 
-def _on_child(verb: str, owned: Owned) -> str:
+def _on_child(verb: str, owned: OwnedChild) -> str:
     kind = owned.child.kind
     meta = owned.child.metadata
     return f"kubectl -n {meta.namespace} {verb} {kind.plural}.{kind.group} {meta.name}"
 
 
-def _service_spec(owned: Owned) -> KeystoneServiceSpec | None:
+def _service_spec(owned: OwnedChild) -> KeystoneServiceSpec | None:
     """Returns the spec of the child's order if that is a KeystoneService, and otherwise None."""
     if owned.order is None or owned.ref.kind != kinds.KEYSTONE_SERVICE.kind:
         return None
     return KeystoneServiceSpec.model_validate(owned.order.spec)
 
 
-def _recreating(owned: Owned, *, project_is_gone: bool) -> str:
+def _recreating(owned: OwnedChild, *, project_is_gone: bool) -> str:
     if spec := _service_spec(owned):
         return recreate.resource(spec, owned.child, project_is_gone=project_is_gone)
     return _ORDER_AGAIN
 
 
-def _unregistering(service: Owned) -> str:
+def _unregistering(service: OwnedChild) -> str:
     if spec := _service_spec(service):
         return recreate.without_catalog(spec, service.ref.workflow_id)
     return f"delete {service.ref.workflow_id}"
 
 
-def _missing(noun: str, owned: Owned, state: KeystoneState, if_missing: str) -> Iterator[AuditFinding]:
+def _missing(noun: str, owned: OwnedChild, state: KeystoneState, if_missing: str) -> Iterator[AuditFinding]:
     text = f"{_named(noun, owned)} is not in Keystone"
     if imports.is_existing_project(owned):
         if_missing += " If you recreate the project, it gets a new ID, so allow it again in the ControlPlane."
@@ -165,7 +167,7 @@ def _missing(noun: str, owned: Owned, state: KeystoneState, if_missing: str) -> 
         yield owned.finding(Problem.MISSING, text, command_to_recreate(owned.child), confirmable=True)
 
 
-def _is_locked_out(noun: str, owned: Owned, plane: ControlPlane, lockout: Lockout) -> bool:
+def _is_locked_out(noun: str, owned: OwnedChild, plane: ControlPlane, lockout: Lockout) -> bool:
     """True if the lockout of the order's namespace disables this resource."""
     if noun != "project":
         return noun in ("user", "endpoint")
@@ -174,7 +176,7 @@ def _is_locked_out(noun: str, owned: Owned, plane: ControlPlane, lockout: Lockou
 
 
 def _enabled_or_not(
-    noun: str, owned: Owned, row: Row, plane: ControlPlane, inventory: Inventory
+    noun: str, owned: OwnedChild, row: Row, plane: ControlPlane, inventory: Inventory
 ) -> Iterator[AuditFinding]:
     enabled = row.get("enabled", True)
     lockout = inventory.lockout_of(owned.order)
@@ -194,7 +196,7 @@ def _enabled_or_not(
     yield owned.finding(Problem.DISABLED, text, f"If that is not intended: {command}", confirmable=True)
 
 
-def _changed(noun: str, owned: Owned, row: Row) -> Iterator[AuditFinding]:
+def _changed(noun: str, owned: OwnedChild, row: Row) -> Iterator[AuditFinding]:
     if not korc.up_to_date(owned.child):
         return  # the order reports that K-ORC has yet to apply a change
     expected = record.expected(owned.child, region="")

@@ -20,15 +20,21 @@ from hvac.exceptions import Forbidden, VaultError
 from requests import RequestException
 
 from activities.clients.kube.cluster import Cluster
-from worker.cli.audit.finding import AuditFinding, Compared, Problem
+from worker.cli.audit.finding import AuditFinding, ComparisonResult, Problem
 from worker.cli.audit.stored_connection import Connection, UnknownAddress, differences
-from worker.cli.errors import NotDone
-from worker.cli.reach import cause
+from worker.cli.clients import cause
+from worker.cli.errors import CommandError
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import MARIADB, SECRET
 from workflows.api.openbao import ENGINE
 from workflows.delivery.address import Address
-from workflows.delivery.database_connections import InvalidSetup, Tenant, ca_secret_name, managed_database, tenant_of
+from workflows.delivery.database_connections import (
+    DatabaseTenant,
+    InvalidSetup,
+    ca_secret_name,
+    managed_database,
+    tenant_of,
+)
 
 _UNKNOWN = "HOST:PORT"
 """The placeholder for a server's address. The setup rejects it before it writes anything."""
@@ -52,9 +58,11 @@ def access_options(kubeconfig: Path | None, context: str | None, openbao_namespa
     return " ".join([*options, _LOGIN])
 
 
-async def compared(bao: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], access: str) -> Compared:
+async def compared(
+    bao: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], access: str
+) -> ComparisonResult:
     """Returns one note for each plane with outdated connections. `access` is the result of `access_options`."""
-    result = Compared()
+    result = ComparisonResult()
     for plane in planes:
         if not plane.issues_credentials:
             continue
@@ -73,22 +81,25 @@ async def compared(bao: hvac.Client, management: Cluster, planes: Sequence[Contr
     return result
 
 
-async def _without_options(management: Cluster, plane: ControlPlane) -> Tenant:
+async def _without_options(management: Cluster, plane: ControlPlane) -> DatabaseTenant:
     """Returns what the setup would write without any address option. The root password is not read."""
     if plane.keystone_cluster:
-        raise NotDone(f"the MariaDB is on the target cluster {plane.keystone_cluster}")
+        raise CommandError(f"the MariaDB is on the target cluster {plane.keystone_cluster}")
     database = managed_database(plane)
     namespace = plane.keystone_namespace
     mariadb = await management.get(MARIADB, namespace, database.cluster_ref.name)
     if mariadb is None:
-        raise NotDone(f"MariaDB {namespace}/{database.cluster_ref.name} does not exist")
+        raise CommandError(f"MariaDB {namespace}/{database.cluster_ref.name} does not exist")
     ca_name = ca_secret_name(database)
     ca_secret = await management.get(SECRET, namespace, ca_name) if ca_name else None
     return tenant_of(plane, mariadb.get("spec") or {}, ca_secret)
 
 
 def _read(bao: hvac.Client, names: Sequence[str]) -> Stored:
-    """Reads the connections that exist. Raises NotDone if one is unreadable, because the command needs all of them."""
+    """Reads the connections that exist.
+
+    Raises CommandError if one is unreadable, because the command needs all of them.
+    """
     stored = {}
     for name in names:
         path = f"{ENGINE}/config/{name}"
@@ -97,15 +108,17 @@ def _read(bao: hvac.Client, names: Sequence[str]) -> Stored:
             if isinstance(response, dict):
                 stored[name] = Connection.of_response(response["data"])
         except Forbidden:
-            raise NotDone(f"the token is not allowed to read {path}. See the policy in docs/how-to/audit.md") from None
+            raise CommandError(
+                f"the token is not allowed to read {path}. See the policy in docs/how-to/audit.md"
+            ) from None
         except UnknownAddress:
-            raise NotDone(f"the URL of {path} has no TCP address") from None
+            raise CommandError(f"the URL of {path} has no TCP address") from None
         except (VaultError, RequestException, OSError) as error:
-            raise NotDone(f"{path} cannot be read ({type(error).__name__})") from None
+            raise CommandError(f"{path} cannot be read ({type(error).__name__})") from None
     return stored
 
 
-def _with_stored_addresses(default: Tenant, stored: Stored, mariadb: str) -> Tenant:
+def _with_stored_addresses(default: DatabaseTenant, stored: Stored, mariadb: str) -> DatabaseTenant:
     """Returns what the setup would write with the address options of its last run."""
     address = default.address
     if default.name in stored:
@@ -143,7 +156,7 @@ def _updated(stored: str, current: str, cluster_names: Sequence[str]) -> str:
     return stored
 
 
-def _describe(stored: Stored, expected: Tenant) -> list[str]:
+def _describe(stored: Stored, expected: DatabaseTenant) -> list[str]:
     """Returns a clause for each connection that is missing or outdated."""
     clauses = []
     for name, body in expected.connections("").items():
@@ -154,7 +167,7 @@ def _describe(stored: Stored, expected: Tenant) -> list[str]:
     return clauses
 
 
-def _instructions(stored: Stored, expected: Tenant) -> str:
+def _instructions(stored: Stored, expected: DatabaseTenant) -> str:
     """Returns the sentences in front of the command."""
     sentences = []
     if expected.name not in stored:
@@ -168,7 +181,7 @@ def _instructions(stored: Stored, expected: Tenant) -> str:
     return " ".join([*sentences, "With an administrator's token in BAO_TOKEN, run"])
 
 
-def _command(plane: ControlPlane, default: Tenant, expected: Tenant, access: str) -> str:
+def _command(plane: ControlPlane, default: DatabaseTenant, expected: DatabaseTenant, access: str) -> str:
     words = ["c5c3-orders", "openbao", "setup-database-tenant", plane.namespace, plane.metadata.name]
     if expected.address != default.address:
         words += ["--address", expected.address]

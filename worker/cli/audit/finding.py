@@ -42,8 +42,8 @@ class AuditFinding(Model):
 
 
 @dataclass
-class Compared:
-    """The result of one comparison. `Audited` describes the fields."""
+class ComparisonResult:
+    """The result of one comparison. `AuditReport` describes the fields."""
 
     findings: list[AuditFinding] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
@@ -51,7 +51,7 @@ class Compared:
     notes: list[AuditFinding] = field(default_factory=list)
 
 
-class Audited(Model):
+class AuditReport(Model):
     """The result of `audit`.
 
     clean     there is no finding and no error

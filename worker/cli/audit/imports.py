@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from shlex import quote
 
 from worker.cli.audit.finding import AuditFinding, Problem
-from worker.cli.audit.inventory import Owned
+from worker.cli.audit.inventory import OwnedChild
 from worker.cli.audit.keystone import KeystoneState
 from worker.cli.keystone.lists import Row
 from workflows.api import kinds
@@ -24,7 +24,7 @@ BY_NAME = {kinds.KORC_ROLE: "role", kinds.KORC_KEYSTONE_GROUP: "group", kinds.KO
 """The kinds of children that search for a name, each with its noun."""
 
 
-def projects(children: Sequence[Owned]) -> Iterator[Owned]:
+def projects(children: Sequence[OwnedChild]) -> Iterator[OwnedChild]:
     """Yields the imports of the existing projects that KeystoneProjects and KeystoneServices use."""
     for owned in children:
         child = owned.child
@@ -35,19 +35,19 @@ def projects(children: Sequence[Owned]) -> Iterator[Owned]:
             yield owned
 
 
-def is_existing_project(owned: Owned) -> bool:
+def is_existing_project(owned: OwnedChild) -> bool:
     """True for a child by which a KeystoneProject uses an existing project."""
     return owned.ref.kind == kinds.KEYSTONE_PROJECT.kind and bool(owned.child.spec.get("import"))
 
 
-def grants_nothing(owned: Owned) -> bool:
+def grants_nothing(owned: OwnedChild) -> bool:
     """True for the import of a role, group or domain, and for that of the service in a credential's access rule."""
     if owned.child.kind == kinds.KORC_SERVICE:
         return owned.ref.kind == kinds.KEYSTONE_APPLICATION_CREDENTIAL.kind
     return owned.child.kind in BY_NAME
 
 
-def by_name(children: Sequence[Owned]) -> Iterator[tuple[str, Owned]]:
+def by_name(children: Sequence[OwnedChild]) -> Iterator[tuple[str, OwnedChild]]:
     """Yields each import of a role, group or domain that has found its name, with the noun."""
     for owned in children:
         if is_existing_project(owned):
@@ -56,7 +56,7 @@ def by_name(children: Sequence[Owned]) -> Iterator[tuple[str, Owned]]:
             yield BY_NAME[owned.child.kind], owned
 
 
-def renamed(children: Sequence[Owned], state: KeystoneState) -> Iterator[AuditFinding]:
+def renamed(children: Sequence[OwnedChild], state: KeystoneState) -> Iterator[AuditFinding]:
     """Reports each role, group and domain that no longer has the name by which an order has found it."""
     for noun, owned in by_name(children):
         id_ = owned.child.status.id
@@ -71,7 +71,7 @@ def renamed(children: Sequence[Owned], state: KeystoneState) -> Iterator[AuditFi
         yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)
 
 
-def _accepting_rename(noun: str, owned: Owned) -> str:
+def _accepting_rename(noun: str, owned: OwnedChild) -> str:
     order_again = "delete the order, and create it again with the new name"
     if owned.ref.kind != kinds.KEYSTONE_SERVICE.kind:
         return order_again
@@ -80,7 +80,7 @@ def _accepting_rename(noun: str, owned: Owned) -> str:
     return f"{order_again}. This deletes its user, its catalog entry, and its project if the order created it"
 
 
-def moved_project(plane: ControlPlane, owned: Owned, row: Row, state: KeystoneState) -> Iterator[AuditFinding]:
+def moved_project(plane: ControlPlane, owned: OwnedChild, row: Row, state: KeystoneState) -> Iterator[AuditFinding]:
     """Reports an existing project whose name, or whose domain's name, differs from its order's."""
     if owned.order is None:
         return

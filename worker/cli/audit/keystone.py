@@ -14,10 +14,10 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import NamedTuple
 
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from worker.cli.keystone import login
 from worker.cli.keystone.config import AdminCloud
-from worker.cli.keystone.lists import Cut, Failed, Lists, Row, for_each
+from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError, ListTruncated, Row, for_each
 from workflows.reconcile.naming import keystone_name_key
 
 NOUNS = ("project", "user", "service", "endpoint")
@@ -27,7 +27,7 @@ _SECONDS = 120
 """For one request. All role assignments come in one response."""
 
 
-class Accepted(NamedTuple):
+class AcceptedAccess(NamedTuple):
     """The access that needs no order: roles by their names, and trusts by the names or ids of their trustees."""
 
     roles: Collection[str] = ()
@@ -57,7 +57,7 @@ class Grant(NamedTuple):
 
 
 @dataclass(frozen=True)
-class ToRead:
+class ResourcesToRead:
     """What to read from Keystone: the resources, grants and users that belong to orders.
 
     ids             the ids of the orders' resources, by noun, such as "project"
@@ -73,7 +73,7 @@ class ToRead:
     named: Collection[tuple[str, str]]
     grants: Collection[Grant]
     users: Collection[str]
-    accepted: Accepted
+    accepted: AcceptedAccess
 
 
 @dataclass
@@ -116,30 +116,33 @@ class KeystoneState:
         return (noun, id_) in self.names and self.names[noun, id_] is None
 
 
-def read(cloud: AdminCloud, wanted: ToRead, keystone_id: str = "") -> KeystoneState:
-    """Logs in and reads what is `wanted`. Raises NotDone.
+def read(cloud: AdminCloud, wanted: ResourcesToRead, keystone_id: str = "") -> KeystoneState:
+    """Logs in and reads what is `wanted`. Raises CommandError.
 
     keystone_id  the id of a role by which the plane recognizes its Keystone. Empty if it has recorded none
     """
     session, _ = login.connect(cloud)
     session.timeout = _SECONDS
-    lists = Lists(session, cloud.auth_url)
+    lists = KeystoneLister(session, cloud.auth_url)
     try:
         if keystone_id and lists.one("role", keystone_id) is None:
             # Everything would be reported as missing.
-            raise NotDone(
+            raise CommandError(
                 f"{cloud.auth_url} is not the ControlPlane's Keystone, or a gateway responded instead: the role"
                 f" {keystone_id} that identifies that Keystone was not found. Nothing was audited"
             )
         return read_state(lists, wanted, has_password=cloud.has_password)
-    except Failed as error:
-        raise NotDone(f"Keystone at {cloud.auth_url} cannot be read: {error}") from None
+    except KeystoneRequestError as error:
+        raise CommandError(f"Keystone at {cloud.auth_url} cannot be read: {error}") from None
     finally:
         session.session.close()
 
 
-def read_state(lists: Lists, wanted: ToRead, *, has_password: bool) -> KeystoneState:
-    """Reads Keystone. Raises Failed if resources or role assignments cannot be listed, and records other failures."""
+def read_state(lists: KeystoneLister, wanted: ResourcesToRead, *, has_password: bool) -> KeystoneState:
+    """Reads Keystone.
+
+    Raises KeystoneRequestError if resources or role assignments cannot be listed, and records other failures.
+    """
     errors: list[str] = []
     rows = {noun: _rows(lists, noun, wanted, errors) for noun in NOUNS}
     state = KeystoneState(url=lists.url, rows=rows, grants=lists.all("/role_assignments"), errors=errors)
@@ -169,7 +172,7 @@ def _noting(state: KeystoneState, what: str, *, needs_password: bool = False) ->
     """Records a failure of the block in `state`. With `needs_password`, a 403 counts as skipped, not as an error."""
     try:
         yield
-    except Failed as error:
+    except KeystoneRequestError as error:
         if needs_password and error.status == 403:
             remedy = "use --os-cloud to select a cloud with password authentication"
             state.skipped.append(f"{what} were not read, because Keystone denies this credential access: {remedy}")
@@ -177,7 +180,7 @@ def _noting(state: KeystoneState, what: str, *, needs_password: bool = False) ->
             state.errors.append(f"{what} could not be read: {error}")
 
 
-def _rows(lists: Lists, noun: str, wanted: ToRead, errors: list[str]) -> dict[str, Row]:
+def _rows(lists: KeystoneLister, noun: str, wanted: ResourcesToRead, errors: list[str]) -> dict[str, Row]:
     rows = _listed(lists, noun, errors)
     domains = {row.get("domain_id") for row in rows.values()}
     for id_ in wanted.ids[noun]:
@@ -193,11 +196,11 @@ def _rows(lists: Lists, noun: str, wanted: ToRead, errors: list[str]) -> dict[st
     return rows
 
 
-def _listed(lists: Lists, noun: str, errors: list[str], **filters: str) -> dict[str, Row]:
+def _listed(lists: KeystoneLister, noun: str, errors: list[str], **filters: str) -> dict[str, Row]:
     """Returns the rows of a list by id. If Keystone cuts the list, returns its first rows and adds to `errors`."""
     try:
         rows = lists.all(f"/{noun}s", **filters)
-    except Cut as cut:
+    except ListTruncated as cut:
         rows = cut.rows
         in_ldap = noun == "user" and not any(login.is_in_database(row["id"]) for row in rows)
         if not in_ldap:  # no order makes a user there
@@ -205,7 +208,7 @@ def _listed(lists: Lists, noun: str, errors: list[str], **filters: str) -> dict[
     return {row["id"]: row for row in rows}
 
 
-def _role_ids(lists: Lists, names: Collection[str], skipped: list[str]) -> set[str]:
+def _role_ids(lists: KeystoneLister, names: Collection[str], skipped: list[str]) -> set[str]:
     """Returns the ids of the roles. A domain's own role of such a name is not among them, because it may imply any."""
     ids = set()
     for name in names:
@@ -216,7 +219,7 @@ def _role_ids(lists: Lists, names: Collection[str], skipped: list[str]) -> set[s
     return ids
 
 
-def _trustee_ids(lists: Lists, users: Collection[str], state: KeystoneState) -> set[str]:
+def _trustee_ids(lists: KeystoneLister, users: Collection[str], state: KeystoneState) -> set[str]:
     """Returns the ids of these users. A name has to be unique, because a domain's manager can create a namesake."""
     ids = set()
     for user in users:
@@ -233,7 +236,7 @@ def _trustee_ids(lists: Lists, users: Collection[str], state: KeystoneState) -> 
     return ids
 
 
-def _may_be_reported(grant: Grant, wanted: ToRead, state: KeystoneState) -> bool:
+def _may_be_reported(grant: Grant, wanted: ResourcesToRead, state: KeystoneState) -> bool:
     """True if a finding may mention this grant, which is either missing in Keystone or not ordered."""
     if grant.actor_id in wanted.ids["user"]:
         return True
@@ -245,7 +248,7 @@ def _may_be_reported(grant: Grant, wanted: ToRead, state: KeystoneState) -> bool
 
 
 def _names(
-    lists: Lists, grants: Collection[Grant], wanted: ToRead, state: KeystoneState
+    lists: KeystoneLister, grants: Collection[Grant], wanted: ResourcesToRead, state: KeystoneState
 ) -> dict[tuple[str, str], str | None]:
     """Returns the names that the comparison checks or mentions, by noun and id. None if a resource does not exist."""
     needed = set(wanted.named)
@@ -266,7 +269,7 @@ def _names(
     }
 
 
-def _groups(lists: Lists, users: Sequence[str], grants: Sequence[Grant]) -> dict[str, list[Row]]:
+def _groups(lists: KeystoneLister, users: Sequence[str], grants: Sequence[Grant]) -> dict[str, list[Row]]:
     """Returns each user's groups, by the user's id.
 
     It lists the members of each group or the groups of each user, whichever needs fewer requests.
@@ -278,12 +281,12 @@ def _groups(lists: Lists, users: Sequence[str], grants: Sequence[Grant]) -> dict
         ids = set(filter(login.is_in_database, ids))  # a group in LDAP has only members in LDAP
         if len(ids) < len(users):
             return _by_members(lists, ids, groups)
-    except Cut:
+    except ListTruncated:
         pass  # a user's own list is shorter
     return for_each(users, partial(lists.below, "user", collection="groups"))
 
 
-def _by_members(lists: Lists, ids: Collection[str], groups: Mapping[str, Row]) -> dict[str, list[Row]]:
+def _by_members(lists: KeystoneLister, ids: Collection[str], groups: Mapping[str, Row]) -> dict[str, list[Row]]:
     by_user = defaultdict[str, list[Row]](list)
     for id_, members in for_each(ids, partial(lists.below, "group", collection="users")).items():
         group = groups.get(id_) or lists.one("group", id_)
@@ -294,7 +297,7 @@ def _by_members(lists: Lists, ids: Collection[str], groups: Mapping[str, Row]) -
     return by_user
 
 
-def _trusts(lists: Lists) -> dict[str, list[Row]]:
+def _trusts(lists: KeystoneLister) -> dict[str, list[Row]]:
     """Returns the trusts that have not expired, by the id of the user who gave them."""
     by_user = defaultdict[str, list[Row]](list)
     for row in lists.all("/OS-TRUST/trusts"):
@@ -303,13 +306,13 @@ def _trusts(lists: Lists) -> dict[str, list[Row]]:
     return by_user
 
 
-def _keys(lists: Lists, users: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
+def _keys(lists: KeystoneLister, users: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
     """Returns type and id of EC2 and TOTP credentials by user. The secrets in the responses are dropped."""
     # A login that may not read them gets an empty list of all credentials, but a 403 for this one.
     lists.all(f"/users/{users[0]}/credentials/OS-EC2", key="credentials")
     try:
         rows = lists.all("/credentials")
-    except Cut:
+    except ListTruncated:
         of_users = for_each(users, lambda id_: lists.all("/credentials", user_id=id_))
         rows = [row for listed in of_users.values() for row in listed]
     by_user = defaultdict[str, list[tuple[str, str]]](list)

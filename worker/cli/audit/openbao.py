@@ -18,9 +18,9 @@ from requests import RequestException
 
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster
-from worker.cli.audit.finding import AuditFinding, Compared, Problem
+from worker.cli.audit.finding import AuditFinding, ComparisonResult, Problem
 from worker.cli.audit.inventory import Inventory
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from worker.cli.keystone.lists import for_each
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CLUSTER_SECRET_STORE, MARIADB_DATABASE, PUSH_SECRET, STORE_KINDS
@@ -75,17 +75,20 @@ def client() -> hvac.Client | None:
 
 async def compared(
     bao: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], inventory: Inventory, registry: Registry
-) -> Compared:
-    """Finds the database roles and backups that are missing or left over. Raises NotDone if OpenBao cannot be read."""
+) -> ComparisonResult:
+    """Finds the database roles and backups that are missing or left over.
+
+    Raises CommandError if OpenBao cannot be read.
+    """
     stores = await _stores(management)
 
     def findings() -> list[AuditFinding]:
         return [*_roles(bao, planes, inventory, registry), *_backups(bao, planes, inventory, stores)]
 
     try:
-        return Compared(findings=await asyncio.to_thread(findings))
+        return ComparisonResult(findings=await asyncio.to_thread(findings))
     except (VaultError, RequestException, OSError) as error:
-        raise NotDone(f"OpenBao at {bao.url} cannot be read: {' '.join(str(error).split())}") from None
+        raise CommandError(f"OpenBao at {bao.url} cannot be read: {' '.join(str(error).split())}") from None
 
 
 async def _stores(management: Cluster) -> Stores:

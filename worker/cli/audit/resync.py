@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 
-from worker.cli.act.annotations import ATTEMPTS, Subject
+from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
 from worker.cli.audit.finding import AuditFinding
 from worker.cli.audit.inventory import Inventory
+from worker.cli.clients import CliClients, cause
 from worker.cli.orders import Order
-from worker.cli.reach import Reach, cause
 from worker.cli.reads import in_batches
 from workflows.keystone.findings import has_finding
-from workflows.logins import refusal
+from workflows.logins import rejected_password
 
 
 def due(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collection[str]) -> list[Order]:
@@ -35,14 +35,14 @@ def due(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collecti
             continue
         if order.deleting or inventory.lockout_of(order):
             continue  # it would not ask Keystone
-        if refusal.is_reported(order.status):
+        if rejected_password.is_reported(order.status):
             continue
         if order.ref.workflow_id in with_finding or has_finding(order.status):
             orders.append(order)
     return orders
 
 
-async def request(reach: Reach, orders: Sequence[Order]) -> tuple[list[str], list[str]]:
+async def request(reach: CliClients, orders: Sequence[Order]) -> tuple[list[str], list[str]]:
     """Asks for resyncs without waiting. Returns the workflow ids of those orders, and an error for each failure."""
     requested = []
     errors = []
@@ -59,14 +59,14 @@ async def request(reach: Reach, orders: Sequence[Order]) -> tuple[list[str], lis
     return sorted(requested), sorted(errors)
 
 
-async def _annotate(reach: Reach, order: Order) -> bool:
+async def _annotate(reach: CliClients, order: Order) -> bool:
     """Asks for a resync of the order. Returns False if it was deleted or replaced meanwhile."""
     ref = order.ref
     cluster = await (await reach.clusters()).get(ref.cluster)
     raw = await cluster.get(reach.registry[ref.kind].resource, ref.namespace, ref.name)
     if raw is None or raw["metadata"]["uid"] != order.uid:
         return False
-    subject = Subject(reach, cluster, ref, raw)
+    subject = SelectedOrder(reach, cluster, ref, raw)
     for _ in range(ATTEMPTS):
         if await subject.request({}):
             return True

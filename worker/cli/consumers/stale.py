@@ -12,11 +12,11 @@ from datetime import datetime
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
+from worker.cli.clients import CliClients, cause, forbidden
 from worker.cli.consumers import pods, replacement
 from worker.cli.consumers.pods import Consumer, Owner
 from worker.cli.names import some
 from worker.cli.orders import Order
-from worker.cli.reach import Reach, cause, forbidden
 from workflows.api.kinds import SECRET
 from workflows.api.meta import Model
 from workflows.api.secret import secret_name
@@ -41,7 +41,7 @@ def has_credential(order: Order) -> bool:
     return not order.deleting and ACCESS_REVOKED not in order.reasons and replacement.replaced_at(order) is not None
 
 
-async def find(reach: Reach, orders: Sequence[Order]) -> list[StaleWorkload]:
+async def find(reach: CliClients, orders: Sequence[Order]) -> list[StaleWorkload]:
     """Checks the workloads of these orders, which share one namespace. Raises ClusterError if pods cannot be listed."""
     cluster = (await reach.clusters()).management
     by_secret: dict[str, list[Consumer]] = {}
@@ -88,7 +88,7 @@ async def _last_write(cluster: Cluster, order: Order) -> datetime | None:
     return None
 
 
-def _describe(reach: Reach, order: Order, consumer: Consumer) -> StaleWorkload:
+def _describe(reach: CliClients, order: Order, consumer: Consumer) -> StaleWorkload:
     owner = consumer.owner
     deadline = replacement.deadline(order, reach.registry[order.kind], consumer.started)
     return StaleWorkload(

@@ -7,7 +7,7 @@ from enum import Enum
 
 from pydantic import Field
 
-from worker.cli.reach import cause, forbidden
+from worker.cli.clients import cause, forbidden
 from workflows.api.meta import Model
 
 AS_ADMINISTRATOR = "run `c5c3-orders doctor` as a cluster administrator"

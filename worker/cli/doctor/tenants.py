@@ -9,11 +9,11 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import Clusters
 from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
+from worker.cli.clients import CliClients, forbidden
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.doctor.orders import restarts
 from worker.cli.names import some
 from worker.cli.orders import Order
-from worker.cli.reach import Reach, forbidden
 from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.reconcile.naming import WATCHER_LEASE
 
@@ -22,7 +22,7 @@ _PATIENCE = timedelta(minutes=2)
 """An older order without a status shows that nothing serves it."""
 
 
-async def is_tenant(reach: Reach) -> bool:
+async def is_tenant(reach: CliClients) -> bool:
     """True if the caller may read neither the ControlPlanes nor the watcher's Lease."""
     with suppress(Exception):  # the checks of the cluster report it
         cluster = (await reach.clusters()).management
@@ -37,7 +37,7 @@ async def is_tenant(reach: Reach) -> bool:
     return False
 
 
-async def checks(reach: Reach, namespace: str | None) -> list[Check]:
+async def checks(reach: CliClients, namespace: str | None) -> list[Check]:
     unchecked = skip("management", "only the platform team can check the installation, which needs cluster-wide access")
     namespace = namespace or reach.context_namespace
     if not namespace:
@@ -45,7 +45,7 @@ async def checks(reach: Reach, namespace: str | None) -> list[Check]:
     return [unchecked, *await _orders(await reach.clusters(), reach, namespace)]
 
 
-async def _orders(clusters: Clusters, reach: Reach, namespace: str) -> list[Check]:
+async def _orders(clusters: Clusters, reach: CliClients, namespace: str) -> list[Check]:
     kinds = [kind for kind in reach.kinds.values() if kind != CONTROL_PLANE]
     listed = await orders.listed(clusters, kinds, namespace, MANAGEMENT)
     if not listed.answered:

@@ -16,7 +16,7 @@ from pydantic import Field
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.explain.gaps import Gaps
+from worker.cli.explain.missing_sections import MissingSections
 from workflows.api.child import Child
 from workflows.api.kinds import (
     EXTERNAL_SECRET,
@@ -28,7 +28,7 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.api.meta import Meta, Model, find
-from workflows.children.declared import Beside
+from workflows.children.declared import ChildLocation
 from workflows.declaration.kind import OrderKind
 from workflows.delivery.secret import delivered_name
 from workflows.keystone import korc, projects
@@ -36,7 +36,7 @@ from workflows.keystone.resync import record
 from workflows.reconcile.naming import LABEL_LIMIT
 from workflows.reconcile.observed import child_of
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.ownership import OwnershipMarks
 from workflows.reconcile.times import rfc3339
 
 
@@ -54,7 +54,7 @@ class ExplainedChild(Model):
 
 
 @dataclass(frozen=True)
-class Place:
+class SearchScope:
     """Where to look for children: these kinds in a namespace (None for all), by the order's labels if `labelled`."""
 
     cluster: Cluster
@@ -63,14 +63,14 @@ class Place:
     labelled: bool = True
 
 
-def resources(kinds: Iterable[OrderKind], *places: Beside) -> tuple[Kind, ...]:
+def resources(kinds: Iterable[OrderKind], *places: ChildLocation) -> tuple[Kind, ...]:
     """Returns the Kubernetes kinds of the children that orders of these `kinds` have in these `places`."""
     declared = (children for kind in kinds for children in kind.children)
     return tuple(dict.fromkeys(children.resource for children in declared if children.beside in places))
 
 
 async def search(
-    order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: str, gaps: Gaps
+    order: OrderKind, places: Sequence[SearchScope], ref: OrderRef, uid: str, gaps: MissingSections
 ) -> list[ExplainedChild]:
     """Returns the order's children in these places. Failed reads are added to `gaps`."""
     marks = order.marks(ref, uid)
@@ -89,10 +89,10 @@ async def search(
 def _is_fetched_secret(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) -> bool:
     """True for the Secret that External Secrets delivers. Older releases left it without labels."""
     beside = meta.namespace == ref.namespace and meta.name == delivered_name(ref)
-    return kind is SECRET and EXTERNAL_SECRET in resources([order], Beside.ORDER) and beside
+    return kind is SECRET and EXTERNAL_SECRET in resources([order], ChildLocation.ORDER) and beside
 
 
-async def _list(place: Place, kind: Kind, marks: Marks, gaps: Gaps) -> list[Object]:
+async def _list(place: SearchScope, kind: Kind, marks: OwnershipMarks, gaps: MissingSections) -> list[Object]:
     if place.labelled and any(len(value) > LABEL_LIMIT for value in marks.labels.values()):
         return []  # no object can carry such a label, and the API server refuses it in a selector
     labels = marks.labels if place.labelled else None
@@ -103,9 +103,9 @@ async def _list(place: Place, kind: Kind, marks: Marks, gaps: Gaps) -> list[Obje
     return []
 
 
-def on_management(order: OrderKind, management: Cluster, namespace: str | None) -> Place:
+def on_management(order: OrderKind, management: Cluster, namespace: str | None) -> SearchScope:
     """Returns the place of any labelled child or claim in this namespace. None searches all namespaces."""
-    return Place(management, namespace, (*resources([order], *Beside), LEASE))
+    return SearchScope(management, namespace, (*resources([order], *ChildLocation), LEASE))
 
 
 def explained_child(kind: Kind, cluster: str, raw: Object) -> ExplainedChild:

@@ -9,13 +9,13 @@ from rich.console import Console
 
 from worker.cli import lookup, show
 from worker.cli.arguments import MANAGEMENT
+from worker.cli.clients import CliClients
 from worker.cli.errors import complain
 from worker.cli.explain import report, runs
 from worker.cli.explain.children import ExplainedChild
-from worker.cli.explain.report import Explained, ExplainedCondition
+from worker.cli.explain.report import ExplainedCondition, ExplainReport
 from worker.cli.explain.runs import ExplainedRun, ExplainedStep
 from worker.cli.orders import Order, age, dated
-from worker.cli.reach import Reach
 from worker.cli.rotations import CredentialDates, describe_expiry
 from worker.cli.show import Row, styled
 from workflows.api.kinds import CONTROL_PLANE
@@ -28,7 +28,7 @@ _WIDE = 120
 _STATE_COLOURS = {"ready": "green", "there": "green", "failed": "red", "deleting": "yellow", "waiting": "yellow"}
 
 
-async def run(reach: Reach, *, ref: OrderRef, output: str) -> int:
+async def run(reach: CliClients, *, ref: OrderRef, output: str) -> int:
     explained = await report.explained(reach, ref)
     if output in show.DATA:
         show.data(explained, output)
@@ -37,7 +37,7 @@ async def run(reach: Reach, *, ref: OrderRef, output: str) -> int:
     return 0 if explained.order and not explained.failed else 1
 
 
-def print_report(out: Console, explained: Explained) -> None:
+def print_report(out: Console, explained: ExplainReport) -> None:
     if explained.order is None:
         show.paragraph(out, _absence(explained))
     else:
@@ -60,14 +60,14 @@ def _print_title(out: Console, title: str) -> None:
     show.paragraph(out, title, "bold")
 
 
-def _absence(explained: Explained) -> str:
+def _absence(explained: ExplainReport) -> str:
     fact = "could not be read" if report.ORDER_PART in explained.failed else "order not found"
     if explained.children:
         fact += " (its child objects are listed below)"
     return f"{explained.workflow_id}: {fact}{lookup.did_you_mean(explained.suggestions)}"
 
 
-def _print_head(out: Console, explained: Explained, order: Order) -> None:
+def _print_head(out: Console, explained: ExplainReport, order: Order) -> None:
     show.paragraph(out, f"{explained.workflow_id} is {_state(order)}", "bold")
     names_plane = order.control_plane and order.kind != CONTROL_PLANE.kind
     origin = f"ControlPlane {order.control_plane}, order created" if names_plane else "created"
@@ -136,7 +136,7 @@ def _quotes_another(condition: ExplainedCondition, conditions: Sequence[Explaine
     return condition.type == READY and any(message in condition.message for message in messages)
 
 
-def _print_remedy(out: Console, explained: Explained) -> None:
+def _print_remedy(out: Console, explained: ExplainReport) -> None:
     """Prints the general remedy for the order's main reason, unless the condition's message has a specific remedy."""
     if explained.order is None or explained.order.reason in (NOT_ALL_READY, DELETING):
         return  # the remedy for these two is to read the conditions, which stand above

@@ -17,19 +17,19 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
 from worker.cli import lookup, orders
 from worker.cli.arguments import MANAGEMENT
+from worker.cli.clients import CliClients, cause
 from worker.cli.consumers import stale
 from worker.cli.explain import children, runs
 from worker.cli.explain.children import ExplainedChild
-from worker.cli.explain.gaps import Gaps
+from worker.cli.explain.missing_sections import MissingSections
 from worker.cli.explain.remedies import remedy
 from worker.cli.explain.runs import ExplainedRun
 from worker.cli.orders import Order
-from worker.cli.reach import Reach, cause
 from worker.cli.rotations import CredentialDates, credential_of, expiry_of_order
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Condition, Model
-from workflows.children.declared import Beside
+from workflows.children.declared import ChildLocation
 from workflows.declaration.kind import OrderKind
 from workflows.reconcile.order import OrderRef, plane_of
 
@@ -56,7 +56,7 @@ _UNNAMED_SECONDS = 2.0
 """The time for reading the run, if the user has or has not named Temporal's address."""
 
 
-class Explained(Model):
+class ExplainReport(Model):
     """The result of `explain`. `order` is None if it does not exist; a run or children may remain.
 
     skipped      the checks that were not possible, which is no fault
@@ -83,11 +83,11 @@ class Explained(Model):
     unserved: bool = Field(False, exclude=True)
 
 
-async def explained(reach: Reach, ref: OrderRef) -> Explained:
+async def explained(reach: CliClients, ref: OrderRef) -> ExplainReport:
     """Returns the report. Raises if an order of the management cluster cannot be read; other errors are in `unread`."""
     clusters = await reach.clusters()
     kind = reach.registry[ref.kind]
-    gaps = Gaps()
+    gaps = MissingSections()
     home, raw, order = await _read_order(reach, ref, gaps)
     its_children, (run, has_no_open_run), (workloads, skipped) = await asyncio.gather(
         _children(kind, clusters, home, ref, raw, gaps), _run(reach, ref, order, gaps), _workloads(reach, order)
@@ -95,7 +95,7 @@ async def explained(reach: Reach, ref: OrderRef) -> Explained:
     if run is None and _PLANE_PART in gaps.hidden:
         has_no_open_run = False  # the kubeconfig may be a target cluster's, whose orders have other workflow ids
     is_absent = raw is None and ORDER_PART not in gaps.failed
-    return Explained(
+    return ExplainReport(
         workflow_id=ref.workflow_id,
         order=order,
         conditions=_conditions(ref, raw) if raw else (),
@@ -113,7 +113,9 @@ async def explained(reach: Reach, ref: OrderRef) -> Explained:
     )
 
 
-async def _read_order(reach: Reach, ref: OrderRef, gaps: Gaps) -> tuple[Cluster, Object | None, Order | None]:
+async def _read_order(
+    reach: CliClients, ref: OrderRef, gaps: MissingSections
+) -> tuple[Cluster, Object | None, Order | None]:
     """Returns the order's cluster, its object and its summary."""
     resource = reach.kinds[ref.kind]
     # Without its target cluster, an order's children on the management cluster and its run can still be shown.
@@ -139,7 +141,7 @@ def delivered_credential(order: Order, kind: OrderKind) -> CredentialDates | Non
     return dates
 
 
-async def _workloads(reach: Reach, order: Order | None) -> tuple[list[stale.StaleWorkload], tuple[str, ...]]:
+async def _workloads(reach: CliClients, order: Order | None) -> tuple[list[stale.StaleWorkload], tuple[str, ...]]:
     """Returns the workloads that use a replaced credential of the order, or why they could not be checked."""
     if order is None or not stale.has_credential(order):
         return [], ()
@@ -179,17 +181,21 @@ def _explained_condition(condition: Condition, ref: OrderRef, raw: Object) -> Ex
 
 
 async def _children(
-    kind: OrderKind, clusters: Clusters, home: Cluster, ref: OrderRef, raw: Object | None, gaps: Gaps
+    kind: OrderKind, clusters: Clusters, home: Cluster, ref: OrderRef, raw: Object | None, gaps: MissingSections
 ) -> list[ExplainedChild]:
     if raw is None:
         places = [children.on_management(kind, clusters.management, None)]  # a missing order names no plane
     else:
         places = await _places_of_plane(kind, clusters, raw, gaps)
-    places.append(children.Place(home, ref.namespace, children.resources([kind], Beside.ORDER), labelled=False))
+    places.append(
+        children.SearchScope(home, ref.namespace, children.resources([kind], ChildLocation.ORDER), labelled=False)
+    )
     return await children.search(kind, places, ref, raw["metadata"]["uid"] if raw else "", gaps)
 
 
-async def _places_of_plane(kind: OrderKind, clusters: Clusters, raw: Object, gaps: Gaps) -> list[children.Place]:
+async def _places_of_plane(
+    kind: OrderKind, clusters: Clusters, raw: Object, gaps: MissingSections
+) -> list[children.SearchScope]:
     """Returns where the order's children may be beside its plane, and beside that plane's Keystone."""
     management = clusters.management
     namespace, name = plane_of(raw)
@@ -199,15 +205,15 @@ async def _places_of_plane(kind: OrderKind, clusters: Clusters, raw: Object, gap
         return places
     if plane.keystone_namespace != namespace:
         places.append(children.on_management(kind, management, plane.keystone_namespace))
-    beside_keystone = children.resources([kind], Beside.KEYSTONE)
+    beside_keystone = children.resources([kind], ChildLocation.KEYSTONE)
     if beside_keystone and plane.keystone_cluster:
         with gaps.reading("Keystone's cluster"):
             cluster = await clusters.get(plane.keystone_cluster)
-            places.append(children.Place(cluster, plane.keystone_namespace, beside_keystone))
+            places.append(children.SearchScope(cluster, plane.keystone_namespace, beside_keystone))
     return places
 
 
-async def _read_plane(management: Cluster, namespace: str, name: str, gaps: Gaps) -> ControlPlane | None:
+async def _read_plane(management: Cluster, namespace: str, name: str, gaps: MissingSections) -> ControlPlane | None:
     with gaps.reading(_PLANE_PART):
         # A request without a name would be a list.
         if raw := await management.get(CONTROL_PLANE, namespace, name or "-"):
@@ -215,7 +221,9 @@ async def _read_plane(management: Cluster, namespace: str, name: str, gaps: Gaps
     return None
 
 
-async def _run(reach: Reach, ref: OrderRef, order: Order | None, gaps: Gaps) -> tuple[ExplainedRun | None, bool]:
+async def _run(
+    reach: CliClients, ref: OrderRef, order: Order | None, gaps: MissingSections
+) -> tuple[ExplainedRun | None, bool]:
     """Returns the order's newest run or None, and whether it is certain that the order has no open run.
 
     It is not certain if Temporal does not answer, or may belong to another installation.

@@ -21,7 +21,7 @@ from temporalio.client import Client
 from temporalio.exceptions import ApplicationError
 from temporalio.service import RPCError, RPCStatusCode
 
-from worker.runtime import problems
+from worker.runtime import failing_runs
 from workflows.api.meta import Model
 
 _FIRST_STEPS = ("admit", "examine")
@@ -132,7 +132,7 @@ async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> Explai
         passes=tuple(reconciliations[:passes]),
         pending=tuple([await _pending(client, activity, unfinished) for activity in activities]),
         untaken=_untaken(described.raw_description),
-        stuck=problems.is_failing(described),
+        stuck=failing_runs.is_failing(described),
     )
 
 

@@ -14,8 +14,8 @@ from urllib.parse import urlsplit
 from openstack.config.cloud_region import CloudRegion
 from openstack.exceptions import ConfigException
 
-from worker.cli.errors import NotDone
-from worker.cli.keystone import authority
+from worker.cli.errors import CommandError
+from worker.cli.keystone import ca_bundle
 from worker.cli.keystone.loader import QUOTE, Loader
 
 _AUTH = (
@@ -64,16 +64,19 @@ class AdminCloud:
 
 
 def load(name: str | None, interface: str | None = None) -> AdminCloud:
-    """Returns the login of the cloud `name`, or of OS_CLOUD or the OS_* variables. Raises NotDone if it is unusable."""
+    """Returns the login of the cloud `name`, or of OS_CLOUD or the OS_* variables.
+
+    Raises CommandError if it is unusable.
+    """
     cloud, source, overridden = _cloud(name or os.environ.get("OS_CLOUD", "").strip() or None)
     config = cloud.config
     given = _auth(config)
     auth_url = versioned(given.pop("auth_url", ""))
     type_ = config.get("auth_type") or "password"
     if type_ not in _TYPES:
-        raise NotDone(f"auth_type {type_} is not supported: use a password or an application credential")
+        raise CommandError(f"auth_type {type_} is not supported: use a password or an application credential")
     if config.get("cert"):
-        raise NotDone("the cloud is configured with a client certificate, which K-ORC does not support")
+        raise CommandError("the cloud is configured with a client certificate, which K-ORC does not support")
 
     domains = _default_domains(given, config)
     assumed = set(domains)
@@ -122,15 +125,15 @@ def _cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
             name = _only(in_files)
         if name is not None and name not in in_files:
             hint = _USE_OPENRC if "auth_url" in variables else ""
-            raise NotDone(f"there is no cloud {name!r}: {_known(loader, in_files)}{hint}")
+            raise CommandError(f"there is no cloud {name!r}: {_known(loader, in_files)}{hint}")
         overridden = _overridden(loader.cloud_config["clouds"][name], variables | secrets) if name else ()
         # With an empty name, the loader starts from its defaults.
         cloud = loader.get_one(name or "", validate=False, argparse=argparse.Namespace(**variables))
     except ConfigException as error:  # its text may quote the settings, including the password
         without_values = str(error).partition("{")[0].removesuffix(" at: ")
-        raise NotDone(f"the cloud's settings cannot be used: {without_values}") from None
+        raise CommandError(f"the cloud's settings cannot be used: {without_values}") from None
     except (AttributeError, IndexError, KeyError, TypeError, ValueError):
-        raise NotDone("clouds.yaml or secure.yaml does not have the structure that `openstack` expects") from None
+        raise CommandError("clouds.yaml or secure.yaml does not have the structure that `openstack` expects") from None
     cloud.config.update(secrets)
 
     if name is None:
@@ -155,7 +158,7 @@ def _interface(cloud: CloudRegion) -> str:
         named = named[0]  # in order of preference
     interface = str(named).removesuffix("URL")
     if interface and interface not in INTERFACES:
-        raise NotDone(f"the interface {interface!r} is not public, internal or admin")
+        raise CommandError(f"the interface {interface!r} is not public, internal or admin")
     return interface
 
 
@@ -170,16 +173,18 @@ def _own_ca_file(config: Mapping[str, Any]) -> str:
 def _checked(ca_file: str) -> str:
     path = os.path.expanduser(ca_file.rstrip("\r"))
     if "\n" in path or "-----BEGIN" in path:
-        raise NotDone("the cloud's cacert must be the path of a file, not an inline certificate")
-    authority.check(path)
+        raise CommandError("the cloud's cacert must be the path of a file, not an inline certificate")
+    ca_bundle.check(path)
     return path
 
 
 def _only(clouds: list[str]) -> str:
     if not clouds:
-        raise NotDone(f"there is no clouds.yaml and no OS_AUTH_URL: {_NO_CLOUD}")
+        raise CommandError(f"there is no clouds.yaml and no OS_AUTH_URL: {_NO_CLOUD}")
     if len(clouds) > 1:
-        raise NotDone(f"clouds.yaml has several clouds: select the admin cloud with --os-cloud ({_listed(clouds)})")
+        raise CommandError(
+            f"clouds.yaml has several clouds: select the admin cloud with --os-cloud ({_listed(clouds)})"
+        )
     return clouds[0]
 
 
@@ -197,16 +202,16 @@ def _listed(clouds: list[str]) -> str:
 
 
 def _auth(config: Mapping[str, Any]) -> dict[str, str]:
-    """Returns the fields of a cloud's login, such as `username`. Raises NotDone if a plane cannot use them.
+    """Returns the fields of a cloud's login, such as `username`. Raises CommandError if a plane cannot use them.
 
     openstacksdk puts the values of OS_* variables at the top level of `config`. They override those under `auth`.
     """
     given = {**(config.get("auth") or {}), **{key: config[key] for key in _AUTH if config.get(key)}}
     if given.get("system_scope") or config.get("system_scope"):
-        raise NotDone("the credential has a system scope, but must be scoped to a project, such as admin")
+        raise CommandError("the credential has a system scope, but must be scoped to a project, such as admin")
     for key in _AUTH:
         if isinstance(given.get(key), list | dict):
-            raise NotDone(f"auth.{key} was parsed as a YAML list or mapping: {QUOTE}")
+            raise CommandError(f"auth.{key} was parsed as a YAML list or mapping: {QUOTE}")
     return {key: str(given[key]) for key in _AUTH if given.get(key) not in (None, "")}
 
 
@@ -225,27 +230,27 @@ def _with_secret(auth: dict[str, str]) -> dict[str, str]:
     """Checks that the login is complete. Asks for a missing password, because Horizon's clouds.yaml has none."""
     if any(key.startswith("application_credential") for key in auth):
         if "application_credential_secret" not in auth:
-            raise NotDone("the application credential has no secret: put it into secure.yaml")
+            raise CommandError("the application credential has no secret: put it into secure.yaml")
         named = "application_credential_name" in auth and {"username", "user_id"} & auth.keys()
         if not ("application_credential_id" in auth or named):
-            raise NotDone("the application credential needs either an ID, or a name and a user")
+            raise CommandError("the application credential needs either an ID, or a name and a user")
         return auth
     if not {"username", "user_id"} & auth.keys():
-        raise NotDone("the admin credential has no user: set auth.username in clouds.yaml, or OS_USERNAME")
+        raise CommandError("the admin credential has no user: set auth.username in clouds.yaml, or OS_USERNAME")
     if "password" in auth:
         return auth
     if not sys.stdin.isatty():
-        raise NotDone(f"no password is set: put it into secure.yaml or OS_PASSWORD, and {QUOTE}")
+        raise CommandError(f"no password is set: put it into secure.yaml or OS_PASSWORD, and {QUOTE}")
     return {**auth, "password": getpass.getpass("Admin password: ")}
 
 
 def versioned(url: str, fault: str = "the cloud needs an auth_url") -> str:
-    """Returns Keystone's URL with the path ending in /v3. Raises NotDone if it is no such URL."""
+    """Returns Keystone's URL with the path ending in /v3. Raises CommandError if it is no such URL."""
     try:
         parts = urlsplit(url.strip())
     except ValueError:
         parts = urlsplit("")
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.username:
-        raise NotDone(f"{fault} such as https://keystone.example.com:5000/v3")
+        raise CommandError(f"{fault} such as https://keystone.example.com:5000/v3")
     path = parts.path.rstrip("/").removesuffix("/v2.0").removesuffix("/v3")
     return f"{parts.scheme}://{parts.netloc}{path}/v3"

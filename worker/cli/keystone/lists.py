@@ -25,7 +25,7 @@ _AT_ONCE = 4
 """Concurrent requests. A Keystone has few workers, and logins need some of them."""
 
 
-class Failed(Exception):
+class KeystoneRequestError(Exception):
     """A request has failed. `status` is 0 without a response."""
 
     def __init__(self, text: str, status: int = 0) -> None:
@@ -33,7 +33,7 @@ class Failed(Exception):
         self.status = status
 
 
-class Cut(Failed):
+class ListTruncated(KeystoneRequestError):
     """Keystone has returned only these `rows` of a longer list."""
 
     def __init__(self, path: str, rows: list[Row]) -> None:
@@ -41,8 +41,8 @@ class Cut(Failed):
         self.rows = rows
 
 
-class Lists:
-    """Keystone's API at `url`. All methods block, and raise Failed."""
+class KeystoneLister:
+    """Keystone's API at `url`. All methods block, and raise KeystoneRequestError."""
 
     def __init__(self, session: Session, url: str) -> None:
         self._session = session
@@ -52,13 +52,16 @@ class Lists:
         """Returns one project, user or other resource by its id. None if it does not exist."""
         try:
             return dict(self._get(f"/{noun}s/{quote(id_, safe='')}", {}, noun)[noun])
-        except Failed as error:
+        except KeystoneRequestError as error:
             if error.status == 404:
                 return None
             raise
 
     def all(self, path: str, *, key: str = "", **filters: str) -> list[Row]:
-        """Returns a whole list, or raises Cut. `key` is the field with the rows, if that is not the end of the path."""
+        """Returns a whole list, or raises ListTruncated.
+
+        `key` is the field with the rows, if that is not the end of the path.
+        """
         key = key or path.rpartition("/")[2]
         if path in _PAGED:
             return self._pages(path, key, filters)
@@ -66,7 +69,7 @@ class Lists:
         if _has_more(page):
             page = self._get(path, {**filters, "limit": _LIMIT}, key)
         if _has_more(page):
-            raise Cut(path, page[key])
+            raise ListTruncated(path, page[key])
         return list(page[key])
 
     def below(self, noun: str, id_: str, collection: str) -> list[Row]:
@@ -76,7 +79,7 @@ class Lists:
         """
         try:
             return self.all(f"/{noun}s/{quote(id_, safe='')}/{collection}")
-        except Failed as error:
+        except KeystoneRequestError as error:
             if error.status == 404 and self.one(noun, id_) is None:
                 return []
             raise
@@ -92,7 +95,7 @@ class Lists:
             if not _has_more(page):
                 return list(rows.values())
             if not new:  # the marker is ignored
-                raise Cut(path, list(rows.values()))
+                raise ListTruncated(path, list(rows.values()))
             query["marker"] = page[key][-1]["id"]
 
     def _get(self, path: str, query: dict[str, str], key: str) -> Row:
@@ -100,15 +103,15 @@ class Lists:
             # The retry is for a kept connection that the server has closed.
             response = self._session.get(self.url + path, params=query, raise_exc=False, log=False, connect_retries=1)
         except ClientException as error:
-            raise Failed(f"GET {path} failed: {error}") from None
+            raise KeystoneRequestError(f"GET {path} failed: {error}") from None
         if response.status_code != 200:
-            raise Failed(f"GET {path} returned HTTP {response.status_code}", response.status_code)
+            raise KeystoneRequestError(f"GET {path} returned HTTP {response.status_code}", response.status_code)
         try:
             body = response.json()
         except ValueError:
             body = None
         if not isinstance(body, dict) or key not in body:
-            raise Failed(f"the response to GET {path} has no {key} field")
+            raise KeystoneRequestError(f"the response to GET {path} has no {key} field")
         return body
 
 

@@ -13,8 +13,8 @@ from typing import Any
 import yaml
 from openstack.config import OpenStackConfig
 
-from activities.clients import saved
-from worker.cli.errors import NotDone
+from activities.clients import text_files
+from worker.cli.errors import CommandError
 
 QUOTE = "put values with special characters in single quotes"
 _TEXT_KEYS = ("password", "secret", "name", "_id", "-id", "domain")
@@ -26,14 +26,14 @@ _GUESSED = tuple(_TAG + name for name in ("int", "float", "bool", "timestamp", "
 
 
 class Loader(OpenStackConfig):
-    """Reads the files by `_parsed`, and raises NotDone for a broken one."""
+    """Reads the files by `_parsed`, and raises CommandError for a broken one."""
 
     def _load_yaml_json_file(self, filelist: list[str]) -> tuple[str, dict[str, Any]] | tuple[None, None]:
         for path in filelist:
             try:
-                content = saved.read(path)
-            except saved.TooLarge as error:
-                raise NotDone(f"{path} cannot be read: {error.strerror}") from None
+                content = text_files.read(path)
+            except text_files.TooLarge as error:
+                raise CommandError(f"{path} cannot be read: {error.strerror}") from None
             except OSError:
                 continue  # as `openstack` does: the files in /etc/openstack are often for root alone
             return path, _parsed(path, content)
@@ -41,7 +41,7 @@ class Loader(OpenStackConfig):
 
     def _validate_config_file(self, path: str, data: Any) -> bool:
         if not isinstance(data, dict) or "clouds" not in data:
-            raise NotDone(f"{path} cannot be read: it lacks the key `clouds`")
+            raise CommandError(f"{path} cannot be read: it lacks the key `clouds`")
         return True
 
 
@@ -62,12 +62,12 @@ def _parsed(path: str, content: bytes) -> Any:
         fault = f"it is not valid YAML; {QUOTE}"
     if line := _line_with_special_space(content):
         fault = f"line {line} contains a no-break space or a similar character. Replace it with a normal space"
-    raise NotDone(f"{path} cannot be read: {fault}")
+    raise CommandError(f"{path} cannot be read: {fault}")
 
 
 def _line_with_special_space(content: bytes) -> int | None:
     """Returns the number of the first line with such a character before any quote or comment."""
-    for number, line in enumerate(saved.text(content, "replace").split("\n"), 1):
+    for number, line in enumerate(text_files.text(content, "replace").split("\n"), 1):
         if _SPECIAL_SPACE.search(re.split("[#'\"]", line, maxsplit=1)[0]):
             return number
     return None

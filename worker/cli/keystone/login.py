@@ -13,8 +13,8 @@ from keystoneauth1.access import AccessInfoV3
 from keystoneauth1.identity import v3
 from keystoneauth1.session import Session
 
-from worker.cli.errors import NotDone
-from worker.cli.keystone.authority import Verifying
+from worker.cli.errors import CommandError
+from worker.cli.keystone.ca_bundle import VerifyingAdapter
 from worker.cli.keystone.config import INTERFACES, SECRETS, AdminCloud
 from worker.cli.keystone.loader import QUOTE
 
@@ -36,16 +36,16 @@ INACTIVITY = (
 )
 
 
-class Refused(NotDone):
+class LoginRejected(CommandError):
     """Keystone itself has refused the login. A proxy's 401 or 404 is another error."""
 
 
-class Unanswered(NotDone):
+class KeystoneUnreachable(CommandError):
     """The address of Keystone cannot be reached."""
 
 
 @dataclass(frozen=True)
-class Admin:
+class AdminIdentity:
     """The admin as Keystone names it.
 
     credential_id  empty for a password
@@ -65,19 +65,21 @@ class Admin:
     restricted: bool
 
 
-def admin_of(cloud: AdminCloud, token: AccessInfoV3) -> Admin:
-    """Returns the admin that the token belongs to. Raises NotDone if a plane could not work with this login."""
+def admin_of(cloud: AdminCloud, token: AccessInfoV3) -> AdminIdentity:
+    """Returns the admin that the token belongs to. Raises CommandError if a plane could not work with this login."""
     if not token.project_scoped:
-        raise NotDone(f"the token of {token.username!r} is not scoped to a project: add project_name, such as admin")
+        raise CommandError(
+            f"the token of {token.username!r} is not scoped to a project: add project_name, such as admin"
+        )
     if "admin" not in map(str.lower, token.role_names or ()):
-        raise NotDone(
+        raise CommandError(
             f"{token.username!r} lacks the role admin on project {token.project_name!r}, which is required to create"
             f" users and projects; its roles are {', '.join(token.role_names or ())}"
         )
     if not cloud.has_password and token.application_credential_access_rules:
-        raise NotDone("the application credential is limited by access rules: create one without any")
+        raise CommandError("the application credential is limited by access rules: create one without any")
     region = _region(cloud, token)
-    return Admin(
+    return AdminIdentity(
         user=str(token.username),
         user_id=str(token.user_id),
         user_domain=str(token.user_domain_name),
@@ -92,7 +94,7 @@ def admin_of(cloud: AdminCloud, token: AccessInfoV3) -> Admin:
     )
 
 
-def seems_to_be_in_ldap(session: Session, cloud: AdminCloud, admin: Admin) -> bool:
+def seems_to_be_in_ldap(session: Session, cloud: AdminCloud, admin: AdminIdentity) -> bool:
     """True if the domain of the admin's project seems to keep its users in LDAP.
 
     This is a guess from the id of one user there, because ids from Keystone's own database have 32 hex digits.
@@ -154,28 +156,33 @@ def is_restricted(token: AccessInfoV3) -> bool:
 
 
 def connect(cloud: AdminCloud, seconds: float = _SECONDS) -> tuple[Session, AccessInfoV3]:
-    """Logs in, or raises NotDone. The certificate is verified even with `verify: false`, as K-ORC will verify it."""
+    """Logs in, or raises CommandError.
+
+    The certificate is verified even with `verify: false`, as K-ORC will verify it.
+    """
     plugin = _plugin(cloud)
     url = cloud.auth_url
     session = Session(plugin, verify=cloud.ca_file or True, timeout=seconds)
-    session.session.mount("https://", Verifying())
+    session.session.mount("https://", VerifyingAdapter())
     try:
         return session, cast(AccessInfoV3, plugin.get_access(session))
     except exceptions.SSLError as error:
         if any(code in _cause(error) for code in ("WRONG_VERSION_NUMBER", "record layer failure")):
-            raise NotDone(f"{url} did not respond with TLS: check the URL's scheme and port") from None
+            raise CommandError(f"{url} did not respond with TLS: check the URL's scheme and port") from None
         advice = _STORED_CA if cloud.from_secret else _NAME_CA
-        raise NotDone(f"the certificate of {url} is not trusted ({_cause(error)}): {advice}") from None
+        raise CommandError(f"the certificate of {url} is not trusted ({_cause(error)}): {advice}") from None
     except exceptions.ConnectionError as error:
-        raise Unanswered(f"Keystone at {url} is unreachable: {_cause(error)}") from None
+        raise KeystoneUnreachable(f"Keystone at {url} is unreachable: {_cause(error)}") from None
     except exceptions.MissingAuthMethods:
-        raise NotDone("Keystone requires a second factor for this user: use an application credential") from None
+        raise CommandError("Keystone requires a second factor for this user: use an application credential") from None
     except exceptions.HttpError as error:
         if _is_keystones_refusal(error):
-            raise Refused(f"Keystone at {url} rejected the credential: {_advice(cloud, error)}") from None
-        raise NotDone(f"authentication at {url} returned HTTP {error.http_status}: check the Keystone URL") from None
+            raise LoginRejected(f"Keystone at {url} rejected the credential: {_advice(cloud, error)}") from None
+        raise CommandError(
+            f"authentication at {url} returned HTTP {error.http_status}: check the Keystone URL"
+        ) from None
     except (exceptions.ClientException, KeyError):
-        raise NotDone(f"authentication at {url} returned no token: check the Keystone URL") from None
+        raise CommandError(f"authentication at {url} returned no token: check the Keystone URL") from None
 
 
 def _is_keystones_refusal(error: exceptions.HttpError) -> bool:
@@ -236,20 +243,25 @@ def _cause(error: BaseException) -> str:
 
 
 def _region(cloud: AdminCloud, token: AccessInfoV3) -> str:
-    """Returns the plane's region. Raises NotDone unless it has an identity endpoint, by which K-ORC finds Keystone."""
+    """Returns the plane's region.
+
+    Raises CommandError unless it has an identity endpoint, by which K-ORC finds Keystone.
+    """
     catalog = token.service_catalog.get_endpoints_data(service_type="identity", interface=cloud.interface)
     regions = sorted({endpoint.region_name for endpoint in catalog.get("identity", ()) if endpoint.region_name})
     where = f"{cloud.interface} identity endpoint"
     if not regions:
-        raise NotDone(f"the catalog has no {where} in any region: use a different --interface, or add the endpoint")
+        raise CommandError(
+            f"the catalog has no {where} in any region: use a different --interface, or add the endpoint"
+        )
     if cloud.region in regions:
         return cloud.region
     if not cloud.region and len(regions) == 1:
         return regions[0]
     choose = f"set region_name or OS_REGION_NAME to one of {', '.join(regions)}"
     if not cloud.region:
-        raise NotDone(f"no region is configured: {choose}")
-    raise NotDone(f"the region {cloud.region!r} has no {where}: {choose}, or add the endpoint in that region")
+        raise CommandError(f"no region is configured: {choose}")
+    raise CommandError(f"the region {cloud.region!r} has no {where}: {choose}, or add the endpoint in that region")
 
 
 def _endpoints(token: AccessInfoV3, region: str) -> dict[str, str]:

@@ -9,17 +9,17 @@ from rich.console import Console
 
 from worker.cli import lookup, show
 from worker.cli.arguments import MANAGEMENT, Selection
+from worker.cli.clients import CliClients
 from worker.cli.errors import complain
 from worker.cli.listing import selecting, watch
 from worker.cli.listing.selecting import Filter
 from worker.cli.listing.table import Table, row_of
-from worker.cli.orders import Listed, Order
-from worker.cli.reach import Reach
+from worker.cli.orders import Order, OrderList
 from workflows.reconcile.order import OrderRef
 
 
 async def run(
-    reach: Reach, *, selection: Selection, not_ready: bool, reason: str | None, follow: bool, output: str
+    reach: CliClients, *, selection: Selection, not_ready: bool, reason: str | None, follow: bool, output: str
 ) -> int:
     wanted = Filter(selection, not_ready, reason or "")
     unfiltered = await selecting.selected(reach, selection)
@@ -54,14 +54,14 @@ def print_table(out: Console, orders: Sequence[Order]) -> None:
     out.print(*lines, sep="\n", soft_wrap=True)
 
 
-def _absent_names(selection: Selection, unfiltered: Listed) -> list[tuple[str, str]]:
+def _absent_names(selection: Selection, unfiltered: OrderList) -> list[tuple[str, str]]:
     """Returns kind and name of each order that was named and does not exist."""
     if not unfiltered.answered:
         return []
     return sorted(selection.names - {(order.kind, order.name) for order in unfiltered.orders})
 
 
-def _no_orders(selection: Selection, unfiltered: Listed) -> str:
+def _no_orders(selection: Selection, unfiltered: OrderList) -> str:
     # Another operator's planes are hidden anyway, unless kinds are named.
     candidates = [order for order in unfiltered.orders if selection.kinds or not order.foreign]
     if selection.labels or candidates:
@@ -69,7 +69,7 @@ def _no_orders(selection: Selection, unfiltered: Listed) -> str:
     return f"no orders{selection.in_namespace}"
 
 
-async def _not_found(reach: Reach, selection: Selection, kind: str, name: str) -> str:
+async def _not_found(reach: CliClients, selection: Selection, kind: str, name: str) -> str:
     cluster = "" if selection.cluster in ("all", MANAGEMENT) else selection.cluster
     ref = OrderRef(kind=kind, cluster=cluster, namespace=selection.namespace, name=name)
     return f"there is no {kind} {name!r}{selection.in_namespace}{lookup.did_you_mean(await lookup.similar(reach, ref))}"

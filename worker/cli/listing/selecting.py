@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT, Selection
+from worker.cli.clients import CliClients, CommandLineSettings
 from worker.cli.errors import complain
-from worker.cli.orders import TARGETS, Listed, Order, OrderSource, Unread
-from worker.cli.reach import CommandLineSettings, Reach
+from worker.cli.orders import TARGETS, FailedList, Order, OrderList, OrderSource
 from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.reconcile import settings
 
@@ -39,7 +39,7 @@ def _is_of_plane(order: Order, plane: str) -> bool:
     return plane in (key, key.partition("/")[2])
 
 
-async def selected(reach: Reach, selection: Selection) -> Listed:
+async def selected(reach: CliClients, selection: Selection) -> OrderList:
     """Lists the selected kinds, clusters, namespace and labels. The caller applies a `Filter` for the rest."""
     listed = await orders.listed(await reach.clusters(), *_scope(reach, selection))
     if selection.kinds:
@@ -48,11 +48,11 @@ async def selected(reach: Reach, selection: Selection) -> Listed:
     return listed.model_copy(update={"unread": unread})
 
 
-async def sources(reach: Reach, selection: Selection) -> tuple[list[OrderSource], list[Unread]]:
+async def sources(reach: CliClients, selection: Selection) -> tuple[list[OrderSource], list[FailedList]]:
     return await orders.sources(await reach.clusters(), *_scope(reach, selection))
 
 
-def report_unread(listed: Listed, selection: Selection, given: CommandLineSettings) -> None:
+def report_unread(listed: OrderList, selection: Selection, given: CommandLineSettings) -> None:
     """Prints a line for each failure, and one line each for the missing CRDs and for what the user may not list."""
     hidden = []
     undefined = []
@@ -86,7 +86,7 @@ def report_unread(listed: Listed, selection: Selection, given: CommandLineSettin
         complain(f"not shown, because you have no access: {', '.join(hidden)}")
 
 
-def _is_expected(reach: Reach, unread: Unread) -> bool:
+def _is_expected(reach: CliClients, unread: FailedList) -> bool:
     """True if this failure is normal for a tenant, so that it is reported only if the user asked for that kind.
 
     A tenant may not list ControlPlanes, and a target cluster lacks the CRDs of some kinds.
@@ -98,6 +98,6 @@ def _is_expected(reach: Reach, unread: Unread) -> bool:
     return unread.unserved and unread.what in only_on_management
 
 
-def _scope(reach: Reach, selection: Selection) -> tuple[list[Kind], str | None, str, str]:
+def _scope(reach: CliClients, selection: Selection) -> tuple[list[Kind], str | None, str, str]:
     kinds = [kind for name, kind in reach.kinds.items() if not selection.kinds or name in selection.kinds]
     return kinds, selection.namespace or None, selection.cluster, selection.labels

@@ -15,7 +15,7 @@ from activities.clients.kube.clusters import Clusters
 from worker.cli import orders, show
 from worker.cli.errors import complain
 from worker.cli.listing.table import Table, row_of
-from worker.cli.orders import Listed, Order, OrderSource, Unread
+from worker.cli.orders import FailedList, Order, OrderList, OrderSource
 from workflows.api.meta import Model
 from workflows.reconcile.order import OrderRef
 
@@ -66,7 +66,11 @@ class OrderWatch:
     """Reports changes after a first list. An order that stops being `wanted` is reported one last time."""
 
     def __init__(
-        self, clusters: Clusters, first: Listed, wanted: Callable[[Order], bool], report: Callable[[OrderEvent], None]
+        self,
+        clusters: Clusters,
+        first: OrderList,
+        wanted: Callable[[Order], bool],
+        report: Callable[[OrderEvent], None],
     ) -> None:
         self._clusters = clusters
         self._wanted = wanted
@@ -75,7 +79,7 @@ class OrderWatch:
         self._events: asyncio.Queue[OrderEvent] = asyncio.Queue()
         self._failing = {failure.cluster for failure in first.unread if not failure.forbidden}
 
-    async def run(self, discover: Callable[[], Awaitable[tuple[list[OrderSource], list[Unread]]]]) -> None:
+    async def run(self, discover: Callable[[], Awaitable[tuple[list[OrderSource], list[FailedList]]]]) -> None:
         """Runs until it is cancelled."""
         tasks: dict[OrderSource, asyncio.Task[None]] = {}
         try:
@@ -152,7 +156,7 @@ class OrderWatch:
         elif before.model_dump() != order.model_dump():
             self._events.put_nowait(OrderEvent(type="MODIFIED", order=order))
 
-    def _failed(self, unread: Unread) -> None:
+    def _failed(self, unread: FailedList) -> None:
         if not unread.forbidden and unread.cluster not in self._failing:
             self._failing.add(unread.cluster)
             complain(f"{unread.sentence}; retrying")

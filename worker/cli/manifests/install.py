@@ -14,7 +14,7 @@ import yaml
 
 from activities.clients.kube.cluster import Object
 from worker.cli import FILES
-from worker.cli.errors import NotDone, complain
+from worker.cli.errors import CommandError, complain
 from worker.cli.manifests import printing
 from workflows.api.kinds import CONTROL_PLANE, Kind
 
@@ -29,9 +29,9 @@ _STORES = "c5c3-orders-stores"
 
 
 def manifests(*, serve: Sequence[str], operator_namespace: str, kubeconfig: Path | None, context: str | None) -> str:
-    """Returns the YAML. Raises NotDone."""
+    """Returns the YAML. Raises CommandError."""
     if operator_namespace in serve:
-        raise NotDone(f"--serve {operator_namespace}: a ControlPlane cannot be in the operator's own namespace", 2)
+        raise CommandError(f"--serve {operator_namespace}: a ControlPlane cannot be in the operator's own namespace", 2)
     objects = _load("rbac/management.yaml", "rbac/people.yaml")
     objects += _load(*(f"crds/{file.name}" for file in sorted(_DEPLOY.glob("crds/*.yaml"))))
     unlabelled = [printing.namespace_object(namespace) for namespace in serve]

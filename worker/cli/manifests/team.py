@@ -8,7 +8,7 @@ from pathlib import Path
 
 from activities.clients.kube.cluster import Object
 from worker.cli.arguments import GroupName
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from worker.cli.manifests import printing
 from workflows.api import kinds
 from workflows.api.kinds import Kind
@@ -30,7 +30,7 @@ def manifests(
     kubeconfig: Path | None,
     context: str | None,
 ) -> str:
-    """Returns the YAML. Raises NotDone."""
+    """Returns the YAML. Raises CommandError."""
     orders = orders_of(name, namespace, plane, project, roles, groups)
     return printing.orders_yaml(orders, kubeconfig, context, with_namespace=with_namespace)
 
@@ -43,7 +43,7 @@ def orders_of(
     roles: Sequence[str],
     groups: Sequence[GroupName] = (),
 ) -> list[Object]:
-    """Returns the team's orders, each after those that it needs. Raises NotDone.
+    """Returns the team's orders, each after those that it needs. Raises CommandError.
 
     plane    its namespace and name
     project  the KeystoneProject's spec, without the plane
@@ -82,11 +82,11 @@ def _check_names(orders: Sequence[Object]) -> None:
         kind = order["kind"]
         name = order["metadata"]["name"]
         if len(name) > LABEL_LIMIT:
-            raise NotDone(
+            raise CommandError(
                 f"the {kind} name {name} would have more than {LABEL_LIMIT} characters. Use a shorter NAME", 2
             )
         if (kind, name) in seen:
-            raise NotDone(
+            raise CommandError(
                 f"two {kind}s would be called {name}. Omit one --role or --group, and add that order manually", 2
             )
         seen.add((kind, name))

@@ -21,20 +21,20 @@ from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import prefixes, show
 from worker.cli.arguments import Assignment, ProjectName
+from worker.cli.clients import CliClients
 from worker.cli.commands import checked_settings, run_connected
-from worker.cli.errors import NotDone, complain, plain
-from worker.cli.keystone import login, stored
-from worker.cli.keystone.lists import Failed, Lists
+from worker.cli.errors import CommandError, complain, plain
+from worker.cli.keystone import login, stored_credential
+from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError
 from worker.cli.names import place, some
 from worker.cli.plane import live, projects, roles
-from worker.cli.plane.consents import Change, Consents, Effect
-from worker.cli.reach import Reach
-from workflows.api import probed
+from worker.cli.plane.assignment_editor import AssignmentEditor, Change, EditEffect
+from workflows.api import probed_login
 from workflows.api.controlplane import MOST_NAMESPACES, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, NAMESPACE
 from workflows.api.meta import Model
 from workflows.api.prefixes import is_prefix
-from workflows.controlplane.rivals import has_only_infrastructure
+from workflows.controlplane.eligibility import has_only_infrastructure
 
 _ATTEMPTS = 30
 _KEYSTONE_SECONDS = 5
@@ -50,7 +50,7 @@ _EXPIRE = (
 _REVOKE = "To revoke access, see docs/how-to/take-access-away.md"
 
 
-class Edited(Model):
+class EditResult(Model):
     """The result of a command. `changed` is False if the plane already was as requested."""
 
     plane: str
@@ -59,8 +59,8 @@ class Edited(Model):
     changes: tuple[Change, ...]
 
 
-class _Target(NamedTuple):
-    reach: Reach
+class _EditTarget(NamedTuple):
+    reach: CliClients
     management: Cluster
     namespace: str
     name: str
@@ -68,7 +68,7 @@ class _Target(NamedTuple):
 
 
 def run(
-    command: Callable[..., Awaitable[tuple[Edited, list[str]]]],
+    command: Callable[..., Awaitable[tuple[EditResult, list[str]]]],
     *,
     namespace: str,
     name: str,
@@ -78,12 +78,12 @@ def run(
     context: str | None,
     **given: Any,
 ) -> None:
-    """Runs `assign` or `unassign`. Prints its result on stdout, and its notes on stderr. Raises NotDone."""
-    reach = Reach(None, checked_settings(), kubeconfig, context)
+    """Runs `assign` or `unassign`. Prints its result on stdout, and its notes on stderr. Raises CommandError."""
+    reach = CliClients(None, checked_settings(), kubeconfig, context)
 
-    async def edit() -> tuple[Edited, list[str]]:
+    async def edit() -> tuple[EditResult, list[str]]:
         management = (await reach.clusters()).management
-        return await command(_Target(reach, management, namespace, name, dry_run), **given)
+        return await command(_EditTarget(reach, management, namespace, name, dry_run), **given)
 
     edited, notes = run_connected(reach, edit)
     if output in show.DATA:
@@ -96,13 +96,13 @@ def run(
 
 
 async def assign(
-    target: _Target,
+    target: _EditTarget,
     *,
     entries: Sequence[Assignment],
     allow_services: Sequence[str],
     catalog_entries: bool | None,
     any_role: bool,
-) -> tuple[Edited, list[str]]:
+) -> tuple[EditResult, list[str]]:
     before = ControlPlane.model_validate(await _read(target))
     if not any_role:
         await _check_roles(target.management, before, entries)
@@ -110,15 +110,15 @@ async def assign(
     found = dict(zip(named, await _find_projects(target.management, before, named), strict=True))
     complete = [entry._replace(projects=tuple(found[project] for project in entry.projects)) for entry in entries]
 
-    def edit(consents: Consents) -> None:
+    def edit(consents: AssignmentEditor) -> None:
         consents.assign(complete, catalog_entries, ids_given=all(project.id for project in named))
         consents.allow_services(allow_services)
 
     edited, plane = await _write(target, edit)
-    notes = [*await _missing_places(target, edited), *_shared_projects(Consents.of(plane), complete)]
+    notes = [*await _missing_places(target, edited), *_shared_projects(AssignmentEditor.of(plane), complete)]
     after = ControlPlane.model_validate(plane)
     for change in edited.changes:
-        if change.effect is Effect.ASSIGNED and is_prefix(change.namespace):
+        if change.effect is EditEffect.ASSIGNED and is_prefix(change.namespace):
             notes += await prefixes.notes(await target.reach.clusters(), after, change.namespace, change.cluster)
     if not has_only_infrastructure(plane["spec"]):  # databases and vhosts need no role
         notes += _without_roles(edited, after)
@@ -126,13 +126,13 @@ async def assign(
 
 
 async def unassign(
-    target: _Target, *, entries: Sequence[Assignment], withdraw_services: Sequence[str], fall_back_to_prefix: bool
-) -> tuple[Edited, list[str]]:
-    def edit(consents: Consents) -> None:
+    target: _EditTarget, *, entries: Sequence[Assignment], withdraw_services: Sequence[str], fall_back_to_prefix: bool
+) -> tuple[EditResult, list[str]]:
+    def edit(consents: AssignmentEditor) -> None:
         consents.unassign(entries)
         consents.withdraw_services(withdraw_services)
         if not fall_back_to_prefix and (still_allowed := consents.left_under_prefix(entries)):
-            raise NotDone(
+            raise CommandError(
                 f"nothing was changed, because {'; '.join(still_allowed)}. To cut off a namespace, use"
                 " `c5c3-orders revoke`. To restrict it, assign it with fewer roles. To let the prefix apply, add"
                 " --fall-back-to-prefix"
@@ -142,22 +142,22 @@ async def unassign(
     # KeystoneServices exist only on the management cluster.
     namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.has_parts)]
     remaining = _remaining_services(ControlPlane.model_validate(plane), [*namespaces, *withdraw_services])
-    remaining += [f"warning: {text}" for text in Consents.of(plane).left_under_prefix(entries)]
+    remaining += [f"warning: {text}" for text in AssignmentEditor.of(plane).left_under_prefix(entries)]
     return edited, [*_consequences(edited), *remaining, *_tool_warning(edited, plane)]
 
 
-async def _read(target: _Target) -> Object:
+async def _read(target: _EditTarget) -> Object:
     return await live.read(target.management, target.namespace, target.name)
 
 
-async def _write(target: _Target, edit: Callable[[Consents], None]) -> tuple[Edited, Object]:
+async def _write(target: _EditTarget, edit: Callable[[AssignmentEditor], None]) -> tuple[EditResult, Object]:
     """Applies `edit` to the live plane, again after a conflict. Returns the result and the plane as it is then."""
     key = f"{target.namespace}/{target.name}"
     for attempt in range(_ATTEMPTS):
         plane = await _read(target)
-        consents = Consents.of(plane)
+        consents = AssignmentEditor.of(plane)
         edit(consents)
-        spec = consents.patch_from(Consents.of(plane))
+        spec = consents.patch_from(AssignmentEditor.of(plane))
         if spec:
             try:
                 plane = await _patch(target, plane, spec)
@@ -166,26 +166,28 @@ async def _write(target: _Target, edit: Callable[[Consents], None]) -> tuple[Edi
                 await asyncio.sleep(random.uniform(0, 0.05 * (attempt + 1)))
                 continue
         for field, noun in _OUR_FIELDS.items():
-            if consents.uses(field) and not Consents.of(plane).uses(field):
+            if consents.uses(field) and not AssignmentEditor.of(plane).uses(field):
                 rest = "" if target.dry_run else " Any other changes were saved."
-                raise NotDone(
+                raise CommandError(
                     f"cannot allow a {noun}, because the installed ControlPlane CRD drops {field}. The CRD from this"
                     f" release of c5c3-orders has that field, but CobaltCore's does not.{rest}"
                 )
-        if Consents.of(plane) != consents:
-            raise NotDone(f"the cluster did not store the change to {key}: the ControlPlane CRD may lack the field")
-        edited = Edited(plane=key, changed=bool(spec), dry_run=target.dry_run, changes=tuple(consents.changes))
+        if AssignmentEditor.of(plane) != consents:
+            raise CommandError(
+                f"the cluster did not store the change to {key}: the ControlPlane CRD may lack the field"
+            )
+        edited = EditResult(plane=key, changed=bool(spec), dry_run=target.dry_run, changes=tuple(consents.changes))
         return edited, plane
-    raise NotDone(f"ControlPlane {key} keeps being modified by other clients, so nothing was changed: try again")
+    raise CommandError(f"ControlPlane {key} keeps being modified by other clients, so nothing was changed: try again")
 
 
-async def _patch(target: _Target, plane: Object, spec: Object) -> Object:
+async def _patch(target: _EditTarget, plane: Object, spec: Object) -> Object:
     body = {"metadata": {"resourceVersion": plane["metadata"]["resourceVersion"]}, "spec": spec}
     try:
         return await target.management.patch(CONTROL_PLANE, target.namespace, target.name, body, dry_run=target.dry_run)
     except ClusterError as error:
         if rejected := _PREFIX_REJECTED.search(str(error)):
-            raise NotDone(
+            raise CommandError(
                 f"nothing was changed, because the installed ControlPlane CRD rejects the prefix {rejected[1]}. The CRD"
                 " from this release of c5c3-orders accepts prefixes, but CobaltCore's does not. Assign each namespace"
                 " by name instead"
@@ -198,14 +200,14 @@ async def _patch(target: _Target, plane: Object, spec: Object) -> Object:
     remedy = "Unassign a namespace, or add a ControlPlane"
     if int(limit) == _COBALTCORES_LIMIT:
         remedy += f". This limit comes from CobaltCore's CRD; the c5c3-orders CRD allows {MOST_NAMESPACES}"
-    raise NotDone(
+    raise CommandError(
         f"nothing was changed, because the installed ControlPlane CRD limits {field} to at most {limit} entries."
         f" {remedy}"
     )
 
 
 async def _check_roles(management: Cluster, plane: ControlPlane, entries: Sequence[Assignment]) -> None:
-    """Raises NotDone if the entries add a privileged role, or a role that Keystone does not have.
+    """Raises CommandError if the entries add a privileged role, or a role that Keystone does not have.
 
     Keystone is asked only about roles that none of the plane's assignments allows yet.
     """
@@ -218,30 +220,30 @@ async def _check_roles(management: Cluster, plane: ControlPlane, entries: Sequen
     if not new:
         return
     try:
-        if await stored.record_of(management, plane) is None:
-            raise NotDone("the ControlPlane has no admin credential that the operator has verified")
+        if await stored_credential.record_of(management, plane) is None:
+            raise CommandError("the ControlPlane has no admin credential that the operator has verified")
         async with _keystone(management, plane) as (session, url):
             await asyncio.to_thread(roles.refuse_unknown, session, url, new)
     except roles.UnknownRole:
         raise
-    except (NotDone, ClusterError) as error:
+    except (CommandError, ClusterError) as error:
         complain(f"warning: the roles were not looked up in Keystone: {error}")
 
 
 async def _find_projects(management: Cluster, plane: ControlPlane, named: Sequence[ProjectName]) -> list[ProjectName]:
-    """Returns each project with its domain and id, or raises NotDone. Without Keystone, a given id is taken."""
+    """Returns each project with its domain and id, or raises CommandError. Without Keystone, a given id is taken."""
     if not named:
         return []
     wanted = [project._replace(domain=project.domain or plane.admin_domain) for project in named]
     projects.refuse_reserved(plane, wanted)
     try:
         async with _keystone(management, plane) as (session, url):
-            return [await asyncio.to_thread(projects.find, Lists(session, url), project) for project in wanted]
+            return [await asyncio.to_thread(projects.find, KeystoneLister(session, url), project) for project in wanted]
     except projects.UnknownProject:
         raise
-    except (NotDone, ClusterError, Failed) as error:
+    except (CommandError, ClusterError, KeystoneRequestError) as error:
         if not all(project.id for project in wanted):
-            raise NotDone(f"cannot look up the project in Keystone, so specify --project-id: {error}") from None
+            raise CommandError(f"cannot look up the project in Keystone, so specify --project-id: {error}") from None
         complain(f"warning: the project ID was not checked in Keystone: {error}")
         return wanted
 
@@ -251,16 +253,16 @@ async def _keystone(management: Cluster, plane: ControlPlane) -> AsyncIterator[t
     """Logs in as K-ORC does for the plane. Yields the session and Keystone's address."""
     if not plane.admin_credential_ready:
         # Keystone may be refusing the login, and another attempt could lock the admin out.
-        raise NotDone("the ControlPlane's admin credential is not ready")
-    if record := await stored.record_of(management, plane):
-        plane = probed.as_probed(plane, record)
-    async with stored.korcs_cloud(management, plane) as cloud:
+        raise CommandError("the ControlPlane's admin credential is not ready")
+    if record := await stored_credential.record_of(management, plane):
+        plane = probed_login.as_probed(plane, record)
+    async with stored_credential.korcs_cloud(management, plane) as cloud:
         session, _ = await asyncio.to_thread(login.connect, cloud, _KEYSTONE_SECONDS)
         with closing(session.session):
             yield session, cloud.auth_url
 
 
-def _shared_projects(consents: Consents, entries: Sequence[Assignment]) -> list[str]:
+def _shared_projects(consents: AssignmentEditor, entries: Sequence[Assignment]) -> list[str]:
     """Warns about each of the entries' projects that a further namespace may use."""
     named = {place(entry.namespace, entry.cluster) for entry in entries}
     warnings = []
@@ -270,9 +272,9 @@ def _shared_projects(consents: Consents, entries: Sequence[Assignment]) -> list[
     return warnings
 
 
-async def _missing_places(target: _Target, edited: Edited) -> list[str]:
+async def _missing_places(target: _EditTarget, edited: EditResult) -> list[str]:
     """Warns about newly assigned namespaces and clusters that do not exist, if the user may list them."""
-    added = [change for change in edited.changes if change.effect in (Effect.ASSIGNED, Effect.SERVICES_ALLOWED)]
+    added = [change for change in edited.changes if change.effect in (EditEffect.ASSIGNED, EditEffect.SERVICES_ALLOWED)]
     warnings = []
     if namespaces := {change.namespace for change in added if not (change.cluster or is_prefix(change.namespace))}:
         with suppress(ClusterError):
@@ -286,12 +288,12 @@ async def _missing_places(target: _Target, edited: Edited) -> list[str]:
     return warnings
 
 
-def _without_roles(edited: Edited, plane: ControlPlane) -> list[str]:
+def _without_roles(edited: EditResult, plane: ControlPlane) -> list[str]:
     """Warns about newly assigned namespaces that may order no role."""
     places = []
     for change in edited.changes:
         entry = plane.entry_named(change.namespace, change.cluster)
-        if change.effect is Effect.ASSIGNED and entry and not entry.allowed_roles:
+        if change.effect is EditEffect.ASSIGNED and entry and not entry.allowed_roles:
             places.append(place(change.namespace, change.cluster))
     if not places:
         return []
@@ -301,9 +303,9 @@ def _without_roles(edited: Edited, plane: ControlPlane) -> list[str]:
     ]
 
 
-def _consequences(edited: Edited) -> list[str]:
+def _consequences(edited: EditResult) -> list[str]:
     notes = []
-    if any(change.effect in (Effect.UNASSIGNED, Effect.SERVICES_WITHDRAWN) for change in edited.changes):
+    if any(change.effect in (EditEffect.UNASSIGNED, EditEffect.SERVICES_WITHDRAWN) for change in edited.changes):
         notes.append(
             "Orders that are no longer allowed are frozen: nothing is created, rotated or repaired, but they can still"
             f" be deleted. Their users and Secrets remain. {_EXPIRE} {_REVOKE}"
@@ -336,7 +338,7 @@ def _remaining_services(plane: ControlPlane, namespaces: Sequence[str]) -> list[
     return warnings
 
 
-def _tool_warning(edited: Edited, plane: Object) -> list[str]:
+def _tool_warning(edited: EditResult, plane: Object) -> list[str]:
     """Warns if a GitOps tool or Helm manages the plane, and so may undo the edit."""
     tool = live.managing_tool(plane)
     if edited.changed and tool:

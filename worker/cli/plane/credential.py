@@ -11,18 +11,18 @@ from typing import Any
 
 import yaml
 
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from worker.cli.keystone.config import AdminCloud
-from worker.cli.keystone.login import Admin
+from worker.cli.keystone.login import AdminIdentity
 from workflows.logins import clouds
 
 
-def needs_document(cloud: AdminCloud, admin: Admin) -> bool:
+def needs_document(cloud: AdminCloud, admin: AdminIdentity) -> bool:
     """True if the credential has to be stored as a `clouds.yaml`."""
     return not cloud.has_password or admin.user_domain != admin.project_domain
 
 
-def document(entry: clouds.Cloud, cloud: AdminCloud, admin: Admin) -> str:
+def document(entry: clouds.Cloud, cloud: AdminCloud, admin: AdminIdentity) -> str:
     """Returns a `clouds.yaml` with the name, URL, region and interface of `entry`, and the credential of `cloud`."""
     if cloud.has_password:
         return clouds.login_by_id(entry, admin.user_id, cloud.auth["password"], admin.project_id)
@@ -30,14 +30,14 @@ def document(entry: clouds.Cloud, cloud: AdminCloud, admin: Admin) -> str:
 
 
 def with_auth_url(text: str, cloud_name: str, url: str) -> str:
-    """Replaces one cloud's `auth_url` in a `clouds.yaml`, and keeps all other text. Raises NotDone."""
+    """Replaces one cloud's `auth_url` in a `clouds.yaml`, and keeps all other text. Raises CommandError."""
     try:
         node: Any = yaml.compose(text, yaml.SafeLoader)
         for key in ("clouds", cloud_name, "auth", "auth_url"):
             node = {name.value: value for name, value in node.value}[key]
     except (yaml.YAMLError, AttributeError, KeyError, TypeError, ValueError):
         # The parser's error is dropped, because it may quote the password.
-        raise NotDone(
+        raise CommandError(
             f"the ControlPlane's Secret has no clouds.yaml with an auth_url for the cloud {cloud_name!r}. Add"
             " --credential to replace it"
         ) from None

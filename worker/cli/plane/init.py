@@ -19,15 +19,15 @@ from urllib.parse import urlsplit
 from activities.clients.kube.cluster import Object
 from worker.cli import prefixes
 from worker.cli.arguments import Assignment
-from worker.cli.errors import NotDone, complain
-from worker.cli.keystone import authority, config, login
-from worker.cli.keystone.authority import Authority
+from worker.cli.errors import CommandError, complain
+from worker.cli.keystone import ca_bundle, config, login
+from worker.cli.keystone.ca_bundle import CaBundle
 from worker.cli.keystone.config import AdminCloud
-from worker.cli.keystone.login import RESTRICTED, UNRESTRICT, Admin
+from worker.cli.keystone.login import RESTRICTED, UNRESTRICT, AdminIdentity
 from worker.cli.manifests import printing
 from worker.cli.names import place, some
 from worker.cli.plane import credential, roles
-from worker.cli.plane.consents import Consents, Effect
+from worker.cli.plane.assignment_editor import AssignmentEditor, EditEffect
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Meta
@@ -58,7 +58,7 @@ def manifests(
     kubeconfig: Path | None,
     context: str | None,
 ) -> str:
-    """Logs in as the admin, and returns the YAML of the Secret and the ControlPlane. Raises NotDone."""
+    """Logs in as the admin, and returns the YAML of the Secret and the ControlPlane. Raises CommandError."""
     checked_roles = [] if any_role else roles.named(assign)
     roles.refuse_privileged(checked_roles)
     cloud = config.load(os_cloud, interface)
@@ -87,22 +87,22 @@ def manifests(
     return printing.as_yaml([plane] if without_secret else [secret, plane])
 
 
-def _authority(cloud: AdminCloud, admin: Admin, *, whole: bool) -> Authority:
+def _authority(cloud: AdminCloud, admin: AdminIdentity, *, whole: bool) -> CaBundle:
     if not cloud.auth_url.startswith("https:"):
-        return Authority("", "none (no TLS)")
-    public = Authority("", "none (assumed: K-ORC and the tenants trust public CAs)")
+        return CaBundle("", "none (no TLS)")
+    public = CaBundle("", "none (assumed: K-ORC and the tenants trust public CAs)")
     if not cloud.ca_file:
         return public
     if whole:
-        return authority.whole(cloud.ca_file)
-    needed = authority.needed(cloud.ca_file, cloud.auth_url, admin.endpoints[cloud.interface])
+        return ca_bundle.whole(cloud.ca_file)
+    needed = ca_bundle.needed(cloud.ca_file, cloud.auth_url, admin.endpoints[cloud.interface])
     # REQUESTS_CA_BUNDLE is often set for the whole machine. That is no reason to tie the plane to one public root.
-    if "cacert" in cloud.assumed and authority.is_public(needed.pem):
+    if "cacert" in cloud.assumed and ca_bundle.is_public(needed.pem):
         return public
     return needed
 
 
-def _summary(cloud: AdminCloud, admin: Admin, ca: Authority) -> str:
+def _summary(cloud: AdminCloud, admin: AdminIdentity, ca: CaBundle) -> str:
     def mark(setting: str) -> str:
         return " (assumed)" if setting in cloud.assumed else ""
 
@@ -116,7 +116,7 @@ def _summary(cloud: AdminCloud, admin: Admin, ca: Authority) -> str:
     return f"logged in at {cloud.auth_url} with {cloud.source}: {', '.join(facts)}"
 
 
-def _warn_about_login(cloud: AdminCloud, admin: Admin, *, in_ldap: bool, chose_interface: bool) -> None:
+def _warn_about_login(cloud: AdminCloud, admin: AdminIdentity, *, in_ldap: bool, chose_interface: bool) -> None:
     if admin.restricted:
         complain(f"warning: {RESTRICTED}; {UNRESTRICT}")
     if in_ldap:
@@ -155,18 +155,18 @@ def _live_plane(
     except printing.Unreachable as error:
         if not required:
             return None
-        raise NotDone(f"the live ControlPlane cannot be read: {error}") from None
+        raise CommandError(f"the live ControlPlane cannot be read: {error}") from None
 
 
 def _consents(
     live: Object | None, assign: Sequence[Assignment], allow_services: Sequence[str], *, keep: bool
-) -> Consents:
-    before = Consents.of(live or {})
-    consents = Consents.of(live) if keep and live else Consents([], [], namespace=before.namespace)
+) -> AssignmentEditor:
+    before = AssignmentEditor.of(live or {})
+    consents = AssignmentEditor.of(live) if keep and live else AssignmentEditor([], [], namespace=before.namespace)
     consents.assign(assign)
     consents.allow_services(allow_services)
     for change in consents.changes:
-        if change.effect is Effect.ASSIGNED and is_prefix(change.namespace):
+        if change.effect is EditEffect.ASSIGNED and is_prefix(change.namespace):
             complain(prefixes.access_warning(change.namespace, change.cluster))
     for description in consents.left_under_prefix(before.assignments):
         complain(f"warning: applying this removes an entry, but {description}")
@@ -180,7 +180,7 @@ def _consents(
     return consents
 
 
-def _places(consents: Consents) -> set[str]:
+def _places(consents: AssignmentEditor) -> set[str]:
     """Returns a label for each consent, such as `shop`, `shop@edge (groups)` or `shop (services)`.
 
     Comparing the labels of two planes shows which consents one of them lacks.
@@ -197,7 +197,7 @@ def _places(consents: Consents) -> set[str]:
     return places
 
 
-def _objects(name: str, namespace: str, cloud: AdminCloud, admin: Admin, ca: str) -> tuple[Object, Object]:
+def _objects(name: str, namespace: str, cloud: AdminCloud, admin: AdminIdentity, ca: str) -> tuple[Object, Object]:
     """Returns the Secret with the admin's login, and the ControlPlane without its lists of namespaces."""
     defaults = ControlPlane(metadata=Meta(name=name, namespace=namespace))
     fields: dict[str, Any] = {

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from workflows.api.kinds import CONTROL_PLANE
 
 _TOOLS = {
@@ -19,7 +19,7 @@ _TOOLS = {
 
 
 async def read(management: Cluster, namespace: str, name: str) -> Object:
-    """Returns the ControlPlane, or raises NotDone with the names of those that exist."""
+    """Returns the ControlPlane, or raises CommandError with the names of those that exist."""
     if plane := await management.get(CONTROL_PLANE, namespace, name):
         return plane
     hint = ""
@@ -27,7 +27,7 @@ async def read(management: Cluster, namespace: str, name: str) -> Object:
         planes = (await management.list(CONTROL_PLANE, metadata_only=True))["items"]
         if keys := [f"{plane['metadata']['namespace']}/{plane['metadata']['name']}" for plane in planes]:
             hint = f". Available ControlPlanes: {', '.join(keys)}"
-    raise NotDone(f"there is no ControlPlane {namespace}/{name}{hint}")
+    raise CommandError(f"there is no ControlPlane {namespace}/{name}{hint}")
 
 
 def managing_tool(live: Object) -> str:

@@ -5,26 +5,26 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from worker.cli.arguments import ProjectName
-from worker.cli.errors import NotDone, complain
-from worker.cli.keystone.lists import Lists, Row
+from worker.cli.errors import CommandError, complain
+from worker.cli.keystone.lists import KeystoneLister, Row
 from workflows.api.controlplane import ControlPlane
 from workflows.keystone.projects import is_reserved
 from workflows.keystone.provision.adoption import is_tag
 
 
-class UnknownProject(NotDone):
+class UnknownProject(CommandError):
     """Keystone has answered, and has no such project."""
 
 
 def refuse_reserved(plane: ControlPlane, projects: Iterable[ProjectName]) -> None:
     for project in projects:
         if is_reserved(plane, project.name):
-            raise NotDone(
+            raise CommandError(
                 f"no order may use the project {project.name!r}, because the ControlPlane reserves that name", 2
             )
 
 
-def find(lists: Lists, wanted: ProjectName) -> ProjectName:
+def find(lists: KeystoneLister, wanted: ProjectName) -> ProjectName:
     """Returns the project with its id. Raises UnknownProject, or Failed if Keystone does not answer."""
     domains = lists.all("/domains", name=wanted.domain)
     domain = _named(domains, wanted.domain, f"Keystone has no domain {wanted.domain!r}")

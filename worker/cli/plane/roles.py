@@ -9,13 +9,13 @@ from keystoneauth1.exceptions import ClientException
 from keystoneauth1.session import Session
 
 from worker.cli.arguments import Assignment
-from worker.cli.errors import NotDone, complain
+from worker.cli.errors import CommandError, complain
 
 _PRIVILEGED = ("admin", "service")
 _OVERRIDE = "Use --any-role to allow it anyway"
 
 
-class UnknownRole(NotDone):
+class UnknownRole(CommandError):
     """Keystone has answered, and lacks a role."""
 
 
@@ -26,7 +26,9 @@ def named(assignments: Iterable[Assignment]) -> list[str]:
 def refuse_privileged(roles: Iterable[str]) -> None:
     for role in roles:
         if role.lower() in _PRIVILEGED:
-            raise NotDone(f"the role {role!r} would give the namespace permissions in the whole cloud. {_OVERRIDE}", 2)
+            raise CommandError(
+                f"the role {role!r} would give the namespace permissions in the whole cloud. {_OVERRIDE}", 2
+            )
 
 
 def refuse_unknown(session: Session, auth_url: str, roles: Sequence[str]) -> None:

@@ -13,11 +13,11 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from activities.clients.kube.cluster import Cluster, Object
+from worker.cli.clients import CliClients
 from worker.cli.commands import checked_settings, run_connected
-from worker.cli.errors import NotDone, complain, plain
-from worker.cli.keystone import authority, config, login, stored
+from worker.cli.errors import CommandError, complain, plain
+from worker.cli.keystone import ca_bundle, config, login, stored_credential
 from worker.cli.plane import credential, live
-from worker.cli.reach import Reach
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, SECRET
 from workflows.api.tenant_store import PLANE_NAME
@@ -54,8 +54,8 @@ def run(
     kubeconfig: Path | None,
     context: str | None,
 ) -> None:
-    """Runs the command, and prints one line for each changed object. Raises NotDone."""
-    reach = Reach(None, checked_settings(), kubeconfig, context)
+    """Runs the command, and prints one line for each changed object. Raises CommandError."""
+    reach = CliClients(None, checked_settings(), kubeconfig, context)
 
     async def work() -> list[str]:
         management = (await reach.clusters()).management
@@ -84,7 +84,7 @@ def run(
 
 async def _check_updatable(management: Cluster, plane: ControlPlane) -> None:
     if not plane.external:
-        raise NotDone(
+        raise CommandError(
             f"ControlPlane {plane.key} has no external Keystone, so it has no credential, URL or CA to update"
         )
     if has_whole_file(plane):
@@ -92,7 +92,7 @@ async def _check_updatable(management: Cluster, plane: ControlPlane) -> None:
     name = plane.managed_cred_ref["secretName"]
     korcs = await management.get(SECRET, plane.namespace, name)
     if korcs is not None and PLANE_NAME not in (korcs["metadata"].get("labels") or {}):
-        raise NotDone(
+        raise CommandError(
             f"ControlPlane {plane.key} takes its credential from Secret {name}, which was created manually. Edit that"
             " Secret, or let the operator manage it as docs/earlier-upgrades.md describes"
         )
@@ -107,15 +107,15 @@ async def _set_credential(update: _Update, management: Cluster, plane: ControlPl
         can_lapse = await asyncio.to_thread(login.can_become_inactive, session, cloud, admin.user_id)
 
     # Both mistakes would stop all orders, and overwrite a credential that may still work.
-    record = await stored.record_of(management, plane)
+    record = await stored_credential.record_of(management, plane)
     is_moving = "authURL" in update.external  # the operator then asks for a confirmation
     if record is not None and not is_moving and record.keystone_id not in (token.role_ids or ()):
-        raise NotDone(
+        raise CommandError(
             f"nothing was changed, because {cloud.auth_url} is not the Keystone of ControlPlane {plane.key}. Select"
             " another cloud with --os-cloud, or add --auth-url to move the ControlPlane"
         )
     if keystone_name_key(admin.project_domain) != keystone_name_key(plane.admin_domain):
-        raise NotDone(
+        raise CommandError(
             f"nothing was changed, because project {admin.project!r} is in domain {admin.project_domain!r}. Log in to a"
             f" project in the ControlPlane's domain, {plane.admin_domain!r}"
         )
@@ -157,8 +157,8 @@ async def _set_documents_url(update: _Update, management: Cluster, plane: Contro
 
 
 def _set_ca(update: _Update, plane: ControlPlane, path: str) -> None:
-    authority.check(path)
-    pem = authority.whole(path, "--cacert").pem
+    ca_bundle.check(path)
+    pem = ca_bundle.whole(path, "--cacert").pem
     _, bundle = plane.keystone_bundle
     if bundle.name:
         update.store(bundle.name, bundle.key or "ca.crt", pem)

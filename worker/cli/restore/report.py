@@ -24,7 +24,7 @@ from workflows.reconcile.observed import mention, reference_to
 _OBJECTS_PER_LINE = 500
 
 
-class Changes(Model):
+class RepairCounts(Model):
     """The number of objects that have needed each repair."""
 
     statuses: int = 0
@@ -54,7 +54,7 @@ class RestoreReport(Model):
 
     dry_run: bool
     objects: int
-    changes: Changes
+    changes: RepairCounts
     replaced: list[Entry]
     unfinished: list[Entry]
     without_id: list[Entry]

@@ -13,8 +13,8 @@ from functools import partial
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import show
-from worker.cli.errors import NotDone, complain
-from worker.cli.reach import Reach
+from worker.cli.clients import CliClients
+from worker.cli.errors import CommandError, complain
 from worker.cli.reads import in_batches
 from worker.cli.restore import finalizers, installation, logins, report, statuses
 from worker.cli.restore.inventory import RestoredObjects
@@ -33,12 +33,12 @@ _KEPT_PASSWORDS = (
 )
 
 
-async def run(reach: Reach, *, dry_run: bool, keep_passwords: bool, output: str) -> int:
+async def run(reach: CliClients, *, dry_run: bool, keep_passwords: bool, output: str) -> int:
     cluster = (await reach.clusters()).management
     await _check_stopped(cluster, reach.settings.operator_namespace, dry_run=dry_run)
     inventory = await RestoredObjects.read(cluster)
     if not inventory.children and not (await cluster.list(CONTROL_PLANE, metadata_only=True))["items"]:
-        raise NotDone(
+        raise CommandError(
             "this cluster has no ControlPlane, and no children of orders. Restore the ControlPlane namespaces first"
         )
     if keep_passwords:
@@ -60,7 +60,7 @@ async def _check_stopped(cluster: Cluster, namespace: str, *, dry_run: bool) -> 
         return
     message = f"{running}. Scale the Deployments of c5c3-orders and of K-ORC to zero first"
     if not dry_run:
-        raise NotDone(message)
+        raise CommandError(message)
     complain(f"warning: {message}")
 
 
@@ -87,7 +87,7 @@ async def prepare(
             counts.update(await _repair(cluster, child, repairs, dry_run=dry_run))
         except ClusterError as error:
             if error.status not in (400, 404, 409, 422):  # any other error would recur for each child
-                raise NotDone(f"{error}. Run the command again before you start K-ORC") from None
+                raise CommandError(f"{error}. Run the command again before you start K-ORC") from None
             failed.append(report.entry(child, str(error)))
         advance()
 
@@ -96,7 +96,7 @@ async def prepare(
     return report.RestoreReport(
         dry_run=dry_run,
         objects=len(children),
-        changes=report.Changes(**counts),
+        changes=report.RepairCounts(**counts),
         replaced=[report.replaced(child) for child in children if ids.is_replaced_project(child)],
         unfinished=[report.entry(child) for child in children if statuses.is_unfinished(child, inventory)],
         without_id=[report.without_id(child) for child in children if statuses.lacks_id(child, inventory)],

@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from activities.clients.errors import ClusterError
-from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from activities.lockout.owners import find_orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from worker.cli.names import place, some
 from worker.cli.revoke.projects import Project, read_projects
 from workflows.api.controlplane import ControlPlane
@@ -28,7 +28,7 @@ from workflows.reconcile.order import OrderRef
 
 
 @dataclass(frozen=True)
-class Plan:
+class RevokePlan:
     """What `revoke` will do in one namespace that has ControlPlanes.
 
     request   the lockout to write
@@ -65,10 +65,10 @@ async def plans(
     *,
     undo: bool,
     disable_projects: bool,
-) -> list[Plan]:
-    """Returns what `revoke` will do: one `Plan` for each namespace whose ControlPlanes give the tenant access.
+) -> list[RevokePlan]:
+    """Returns what `revoke` will do: one `RevokePlan` for each namespace whose ControlPlanes give the tenant access.
 
-    The tenant is `namespace` on `cluster`. Raises NotDone if no plane gives it access, or has done so.
+    The tenant is `namespace` on `cluster`. Raises CommandError if no plane gives it access, or has done so.
 
     plane  the option --plane: NAMESPACE/NAME, NAME, or empty for all
     """
@@ -89,7 +89,7 @@ async def plans(
         plane_namespaces.update(recorded)
     if not plane_namespaces:
         hint = f". Available ControlPlanes: {some([other.key for other in planes])}" if planes else ""
-        raise NotDone(f"there is no ControlPlane {plane}".rstrip() + hint)
+        raise CommandError(f"there is no ControlPlane {plane}".rstrip() + hint)
 
     all_plans = []
     now = datetime.now(UTC)
@@ -113,10 +113,10 @@ async def plans(
         projects: tuple[Project, ...] = ()
         if request.disable_projects and not undo and orders:
             projects = await read_projects(management, registry, plane_namespace, orders)
-        all_plans.append(Plan(request, before, beside, orders, projects))
+        all_plans.append(RevokePlan(request, before, beside, orders, projects))
     applying = [plan for plan in all_plans if plan.applies or plan.prefixes]
     if not applying:
-        raise NotDone(_unknown(namespace, cluster, planes, lockouts))
+        raise CommandError(_unknown(namespace, cluster, planes, lockouts))
     # A mistyped name can match a prefix too, and revoking it would report success while the tenant keeps its access.
     if not any(plan.applies for plan in applying):
         await _require_namespace(clusters, namespace, cluster)
@@ -127,16 +127,16 @@ async def _require_namespace(clusters: Clusters, namespace: str, cluster: str) -
     problem = f"nothing was changed: {place(namespace, cluster)} matches a prefix, but has no provisioned resources"
     try:
         live = await (await clusters.get(cluster)).get(NAMESPACE, None, namespace)
-    except (ClusterError, BadKubeconfig, Unregistered) as error:
-        raise NotDone(
+    except (ClusterError, BadKubeconfig, UnregisteredCluster) as error:
+        raise CommandError(
             f"{problem}, and the namespace cannot be read: {error}. If the name is correct, give it its own entry with"
             " `c5c3-orders plane assign`, and then revoke it."
         ) from None
     if live is None:
-        raise NotDone(f"{problem}, and the namespace does not exist. Check its name and cluster.")
+        raise CommandError(f"{problem}, and the namespace does not exist. Check its name and cluster.")
 
 
-def elsewhere(all_plans: Sequence[Plan]) -> list[str]:
+def elsewhere(all_plans: Sequence[RevokePlan]) -> list[str]:
     """Returns NAMESPACE@CLUSTER for each other cluster on which these planes assign a namespace of the same name."""
     request = all_plans[0].request
     planes = (plane for plan in all_plans for plane in plan.planes)

@@ -19,13 +19,13 @@ from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster
 from worker.cli import show
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.errors import NotDone, complain, plain
+from worker.cli.clients import CliClients
+from worker.cli.errors import CommandError, complain, plain
 from worker.cli.names import place
-from worker.cli.reach import Reach
-from worker.cli.revoke.plan import Plan, elsewhere, plans
+from worker.cli.revoke.plan import RevokePlan, elsewhere, plans
 from worker.cli.revoke.projects import Project
 from workflows.api.kinds import LEASE, MARIADB_DATABASE
-from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, LockoutPhase
+from workflows.api.lockout import WHOLE_ORDER, AccessEntry, Lockout, LockoutPhase
 from workflows.api.meta import Model
 from workflows.declaration.kind import Registry
 from workflows.declaration.steps import cutoffs_for
@@ -64,13 +64,13 @@ class LockoutOutcome(Model):
     plane_namespace: str
     phase: LockoutPhase
     answered: bool = False
-    accesses: tuple[Access, ...] = ()
+    accesses: tuple[AccessEntry, ...] = ()
     omitted: int = 0
     trouble: str = ""
     projects: tuple[Project, ...] = ()
 
 
-class Revoked(Model):
+class RevokeResult(Model):
     """The result of `revoke`.
 
     complete  all ordered access has ended or, after `--undo`, is back
@@ -89,7 +89,7 @@ class Revoked(Model):
 class _Request:
     """A plan's request, as it was read last. `failure` is why the command has stopped following it."""
 
-    plan: Plan
+    plan: RevokePlan
     lockout: Lockout
     failure: str = ""
 
@@ -99,7 +99,7 @@ class _Request:
 
 
 async def run(
-    reach: Reach,
+    reach: CliClients,
     *,
     namespace: str,
     cluster: str,
@@ -128,7 +128,7 @@ async def run(
     requests = [await _request(management, plan) for plan in planned]
     requests = await _followed(management, requests, timeout)
     outcomes = tuple(map(_outcome, requests))
-    result = Revoked(
+    result = RevokeResult(
         namespace=namespace,
         cluster=cluster or MANAGEMENT,
         undo=undo,
@@ -144,7 +144,7 @@ async def run(
     return 0 if result.complete else 1
 
 
-def _preview(registry: Registry, planned: Sequence[Plan], others: Sequence[str]) -> list[str]:
+def _preview(registry: Registry, planned: Sequence[RevokePlan], others: Sequence[str]) -> list[str]:
     lines = []
     for plan in planned:
         request = plan.request
@@ -170,13 +170,13 @@ def _preview(registry: Registry, planned: Sequence[Plan], others: Sequence[str])
 
 def _confirm() -> None:
     if not sys.stdin.isatty():
-        raise NotDone("nothing was changed, because confirmation requires a terminal. Add --yes", 2)
+        raise CommandError("nothing was changed, because confirmation requires a terminal. Add --yes", 2)
     print("Continue? [y/N] ", end="", file=sys.stderr, flush=True)
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-        raise NotDone("nothing was changed")
+        raise CommandError("nothing was changed")
 
 
-async def _request(management: Cluster, plan: Plan) -> _Request:
+async def _request(management: Cluster, plan: RevokePlan) -> _Request:
     try:
         lockout = await _write(management, plan)
     except ClusterError as error:
@@ -184,7 +184,7 @@ async def _request(management: Cluster, plan: Plan) -> _Request:
     return _Request(plan, lockout, "" if plan.planes else _NO_PLANE)
 
 
-async def _write(management: Cluster, plan: Plan) -> Lockout:
+async def _write(management: Cluster, plan: RevokePlan) -> Lockout:
     """Writes the request as a Lease, and returns the lockout to follow."""
     request = plan.request
     recorded = plan.recorded
@@ -259,7 +259,7 @@ def _outcome(request: _Request) -> LockoutOutcome:
     return outcome.model_copy(update=reported)
 
 
-def _overlooked(projects: Sequence[Project], lockout: Lockout) -> list[Access]:
+def _overlooked(projects: Sequence[Project], lockout: Lockout) -> list[AccessEntry]:
     """Returns an entry for each project that was to be disabled, and that the finished lockout has not reported."""
     if lockout.report is None or not lockout.settled or lockout.report.omitted:
         return []
@@ -269,7 +269,7 @@ def _overlooked(projects: Sequence[Project], lockout: Lockout) -> list[Access]:
         " too old."
     )
     return [
-        Access(order=project.order, what=project.title, final=True, message=message)
+        AccessEntry(order=project.order, what=project.title, final=True, message=message)
         for project in projects
         if project.made
         and (project.order, project.title) not in reported
@@ -277,7 +277,7 @@ def _overlooked(projects: Sequence[Project], lockout: Lockout) -> list[Access]:
     ]
 
 
-def _stays(planned: Sequence[Plan]) -> tuple[str, ...]:
+def _stays(planned: Sequence[RevokePlan]) -> tuple[str, ...]:
     """Returns a sentence for each sort of access that the lockout does not end."""
     disables_projects = all(plan.request.disable_projects for plan in planned)
     projects = [project for plan in planned for project in plan.projects]
@@ -293,7 +293,7 @@ def _stays(planned: Sequence[Plan]) -> tuple[str, ...]:
     return (*other_namespaces, *enabled, other_roles, _SHARED_ROLES, *events, _TOKENS, _DELETIONS)
 
 
-def _show(result: Revoked, requests: Sequence[_Request], tenant: str, undo_options: Sequence[str]) -> None:
+def _show(result: RevokeResult, requests: Sequence[_Request], tenant: str, undo_options: Sequence[str]) -> None:
     if not requests:
         print(
             f"{tenant} is not revoked. If the Lease that recorded a revocation was deleted manually, revoke"
@@ -317,7 +317,7 @@ def _show(result: Revoked, requests: Sequence[_Request], tenant: str, undo_optio
     print(plain(f"To restore access: {requests[0].lockout.undo_command} {shlex.join(undo_options)}"))
 
 
-def _show_access(access: Access, *, undo: bool) -> None:
+def _show_access(access: AccessEntry, *, undo: bool) -> None:
     """Prints one access of an order. It is not wrapped, so that a command in its message can be copied."""
     out = show.console()
     state = (_state(access, undo=undo).ljust(_STATE_WIDTH), "green" if access.done else "yellow")
@@ -327,7 +327,7 @@ def _show_access(access: Access, *, undo: bool) -> None:
         out.print(Text.assemble(" " * _STATE_WIDTH, show.styled(access.message)), soft_wrap=True)
 
 
-def _state(access: Access, *, undo: bool) -> str:
+def _state(access: AccessEntry, *, undo: bool) -> str:
     if access.pending:
         return "waiting"
     if undo:
@@ -335,7 +335,7 @@ def _state(access: Access, *, undo: bool) -> str:
     return "revoked" if access.done else "not revoked"
 
 
-def _conclusion(result: Revoked, requests: Sequence[_Request], tenant: str) -> str:
+def _conclusion(result: RevokeResult, requests: Sequence[_Request], tenant: str) -> str:
     if any(request.is_open for request in requests):
         return "Timed out. The operation continues in the background. Run the command again to wait for it."
     if failed := [request.lockout.plane_namespace for request in requests if request.failure]:

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field, replace
 
 from keystoneauth1.access import AccessInfoV3
 
-from worker.cli.errors import NotDone
-from worker.cli.keystone import login, stored
+from worker.cli.errors import CommandError
+from worker.cli.keystone import login, stored_credential
 
 _REQUEST_SECONDS = 10
 _RETRY_SECONDS = 1
@@ -30,27 +30,30 @@ class TeamLogin:
     auth_url: str
 
     async def token(self) -> AccessInfoV3:
-        """Logs in. Raises `login.Refused` if Keystone refuses the credential, and NotDone for any other failure."""
-        with stored.cloud_in(self.data, self.cloud_name) as delivered:
+        """Logs in.
+
+        Raises `login.Refused` if Keystone refuses the credential, and CommandError for any other failure.
+        """
+        with stored_credential.cloud_in(self.data, self.cloud_name) as delivered:
             cloud = replace(delivered, auth_url=self.auth_url or delivered.auth_url)
             try:
                 _, token = await asyncio.to_thread(login.connect, cloud, _REQUEST_SECONDS)
-            except login.Unanswered as error:
-                raise NotDone(error.message, more=[] if self.auth_url else [_OTHER_ADDRESS]) from None
+            except login.KeystoneUnreachable as error:
+                raise CommandError(error.message, more=[] if self.auth_url else [_OTHER_ADDRESS]) from None
         return token
 
     async def wait_until_refused(self, seconds: float) -> None:
-        """Raises NotDone unless Keystone itself refuses the credential in time. Its cache may delay that."""
+        """Raises CommandError unless Keystone itself refuses the credential in time. Its cache may delay that."""
         deadline = time.monotonic() + seconds
         while True:
             try:
                 token = await self.token()
-            except login.Refused:
+            except login.LoginRejected:
                 return
-            except NotDone as error:
+            except CommandError as error:
                 cause = f"revocation of the credential could not be confirmed: {error.lines[0]}"
             else:
                 cause = f"Keystone still accepts the application credential {token.application_credential_id}"
             if time.monotonic() >= deadline:
-                raise NotDone(f"after {seconds:g} s, {cause}")
+                raise CommandError(f"after {seconds:g} s, {cause}")
             await asyncio.sleep(_RETRY_SECONDS)

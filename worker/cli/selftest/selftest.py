@@ -13,9 +13,9 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from worker.cli import credentials, show
 from worker.cli.act import rotate
-from worker.cli.errors import NotDone, complain, plain
+from worker.cli.clients import CliClients, cause
+from worker.cli.errors import CommandError, complain, plain
 from worker.cli.keystone import config
-from worker.cli.reach import Reach, cause
 from worker.cli.selftest.logins import TeamLogin
 from worker.cli.selftest.team import LABEL, Team
 from workflows.api.meta import Model
@@ -33,7 +33,7 @@ class StepResult(Model):
     remedy: str = ""
 
 
-class SelfTested(Model):
+class SelfTestReport(Model):
     """The result of `selftest`. `left` names the orders that may still exist."""
 
     passed: bool
@@ -45,7 +45,7 @@ class SelfTested(Model):
 class _Test:
     """The steps. Each returns the fact that it has shown, or raises an error."""
 
-    def __init__(self, reach: Reach, team: Team, roles: Sequence[str], auth_url: str, seconds: float) -> None:
+    def __init__(self, reach: CliClients, team: Team, roles: Sequence[str], auth_url: str, seconds: float) -> None:
         self._reach = reach
         self._team = team
         self._roles = roles
@@ -62,17 +62,17 @@ class _Test:
         login = TeamLogin(data, self._team.name, self._auth_url)
         token = await login.token()
         if token.project_name != self._team.name:
-            raise NotDone(f"the token is for the project {token.project_name!r} instead of {self._team.name}")
+            raise CommandError(f"the token is for the project {token.project_name!r} instead of {self._team.name}")
         granted = {role.casefold() for role in token.role_names or ()}
         if missing := [role for role in self._roles if role.casefold() not in granted]:
-            raise NotDone(f"the token lacks the role {missing[0]!r}")
+            raise CommandError(f"the token lacks the role {missing[0]!r}")
         self._logins.append(login)
         return f"Keystone accepts the delivered credential, with roles: {', '.join(self._roles)}"
 
     async def rotate(self) -> str:
         result = await rotate.rotate(self._reach, self._team.credential, self._seconds, now=True)
         if isinstance(result, rotate.RotationResult) and not result.rotated.delivered:
-            raise NotDone(f"{result.order} has no new credential: {result.rotated.waits_on}")
+            raise CommandError(f"{result.order} has no new credential: {result.rotated.waits_on}")
         await self.log_in()
         await self._logins[0].wait_until_refused(self._seconds)
         return "Keystone accepts the new credential and rejects the old one"
@@ -113,7 +113,7 @@ class _Report:
             passed = True
         except asyncio.CancelledError:
             message = "interrupted"
-        except NotDone as error:
+        except CommandError as error:
             message, *advice = error.lines
         except Exception as error:
             message = cause(error)
@@ -139,7 +139,7 @@ def _print(step: StepResult) -> None:
 
 
 async def run(
-    reach: Reach,
+    reach: CliClients,
     *,
     namespace: str,
     plane: tuple[str, str],
@@ -150,8 +150,8 @@ async def run(
 ) -> int:
     try:
         address = config.versioned(auth_url) if auth_url is not None else ""
-    except NotDone:
-        raise NotDone("--auth-url must be a URL such as https://keystone.example.com:5000/v3", 2) from None
+    except CommandError:
+        raise CommandError("--auth-url must be a URL such as https://keystone.example.com:5000/v3", 2) from None
     team = Team(reach, (await reach.clusters()).management, namespace, plane, roles)
     test = _Test(reach, team, roles, address, timeout)
     report = _Report(prints=output not in show.DATA)
@@ -168,7 +168,7 @@ async def run(
     passed = report.has_passed and not report.is_interrupted
     left = tuple(ref.workflow_id for ref in team.uids)
     if output in show.DATA:
-        show.data(SelfTested(passed=passed, team=team.name, steps=tuple(report.steps), left=left), output)
+        show.data(SelfTestReport(passed=passed, team=team.name, steps=tuple(report.steps), left=left), output)
     if left:
         kinds = ",".join(dict.fromkeys(reach.kinds[ref.kind].plural for ref in team.uids))
         complain(f"these orders may still exist: {', '.join(left)}")

@@ -12,13 +12,13 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.errors import NotDone, complain
+from worker.cli.clients import CliClients
+from worker.cli.errors import CommandError, complain
 from worker.cli.explain.remedies import Remedy, remedy
 from worker.cli.manifests.team import orders_of
 from worker.cli.orders import Order
-from worker.cli.reach import Reach
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMENT
-from workflows.keystone import binding
+from workflows.keystone import role_assignment
 from workflows.reconcile import gates
 from workflows.reconcile.order import OrderRef
 
@@ -43,7 +43,7 @@ class Team:
     """
 
     def __init__(
-        self, reach: Reach, cluster: Cluster, namespace: str, plane: tuple[str, str], roles: Sequence[str]
+        self, reach: CliClients, cluster: Cluster, namespace: str, plane: tuple[str, str], roles: Sequence[str]
     ) -> None:
         self.name = f"selftest-{secrets.token_hex(4)}"
         self.credential = OrderRef(
@@ -56,7 +56,7 @@ class Team:
         self._creation: asyncio.Task[None] | None = None
 
     async def order(self, seconds: float) -> None:
-        """Creates the orders and waits until all are Ready. Raises NotDone or ClusterError."""
+        """Creates the orders and waits until all are Ready. Raises CommandError or ClusterError."""
         for manifest in self._manifests:
             # The API server may still create the order after Ctrl-C, so `delete` waits for its answer.
             self._creation = asyncio.create_task(self._create(manifest))
@@ -66,17 +66,17 @@ class Team:
                 async with wait.attempt():
                     existing = await self._read_all()
                     if len(existing) < len(self._manifests):
-                        raise NotDone(f"an order of {self.name} was deleted by someone else during the test")
+                        raise CommandError(f"an order of {self.name} was deleted by someone else during the test")
                     unready = [order for order in existing if not order.ready]
                     if not unready:
                         return
                     if refused := next(filter(_is_refused, unready), None):
-                        raise NotDone(_cause(refused), more=_advice(refused))
+                        raise CommandError(_cause(refused), more=_advice(refused))
                     await self._check_korc(unready)
                     wait.blame(unready[0])
 
     async def delete(self, seconds: float) -> None:
-        """Deletes the orders and waits until all are gone. Raises NotDone or ClusterError."""
+        """Deletes the orders and waits until all are gone. Raises CommandError or ClusterError."""
         async with _waiting("deleted", seconds) as wait:
             if self._creation is not None:
                 await asyncio.gather(self._creation, return_exceptions=True)
@@ -90,10 +90,16 @@ class Team:
                             await self._cluster.delete(self._kinds[order.kind], order.namespace, order.name, order.uid)
 
     async def _check_korc(self, unready: Sequence[Order]) -> None:
-        """Raises NotDone if K-ORC cannot grant roles. The reason alone is no proof, because an outage has it too."""
+        """Raises CommandError if K-ORC cannot grant roles.
+
+        The reason alone is no proof, because an outage has it too.
+        """
         for order in unready:
             if order.reason == "RoleAssignmentError" and await self._cluster.group_lacks(KORC_ROLE_ASSIGNMENT):
-                raise NotDone(_cause(order), more=[f"Install {binding.NEEDED_KORC}. Until then, {binding.NO_LOGINS}."])
+                raise CommandError(
+                    _cause(order),
+                    more=[f"Install {role_assignment.NEEDED_KORC}. Until then, {role_assignment.NO_LOGINS}."],
+                )
 
     async def _create(self, manifest: Object) -> None:
         ref = OrderRef(kind=manifest["kind"], cluster="", **manifest["metadata"])
@@ -156,13 +162,13 @@ class _Wait:
 
 @asynccontextmanager
 async def _waiting(goal: str, seconds: float) -> AsyncIterator[_Wait]:
-    """Limits the block to `seconds`, and then raises NotDone with the last obstacle."""
+    """Limits the block to `seconds`, and then raises CommandError with the last obstacle."""
     wait = _Wait()
     try:
         async with asyncio.timeout(seconds):
             yield wait
     except TimeoutError:
-        raise NotDone(f"not {goal} after {seconds:g} s. {wait.cause}", more=wait.advice) from None
+        raise CommandError(f"not {goal} after {seconds:g} s. {wait.cause}", more=wait.advice) from None
 
 
 def _cause(order: Order) -> str:

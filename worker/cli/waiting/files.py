@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 import yaml
 
-from activities.clients import saved
+from activities.clients import text_files
 from worker.cli.arguments import SHORT_NAMES
 from worker.cli.errors import complain
 from workflows.api.kinds import Kind
@@ -33,7 +33,7 @@ _VALUE = re.compile(r"\S")
 _SIMILAR = 0.8
 
 
-class Declared(NamedTuple):
+class ManifestOrder(NamedTuple):
     """An order in a manifest. `namespace` is empty if the manifest has none."""
 
     kind: str
@@ -41,7 +41,7 @@ class Declared(NamedTuple):
     name: str
 
 
-def orders(known: Sequence[Kind], paths: Sequence[str], *, recursive: bool) -> list[Declared]:
+def orders(known: Sequence[Kind], paths: Sequence[str], *, recursive: bool) -> list[ManifestOrder]:
     """Returns the orders in these files and folders. `-` is the standard input. Raises UsageError."""
     declared = []
     for source, content in _contents(paths, recursive):
@@ -54,7 +54,7 @@ def orders(known: Sequence[Kind], paths: Sequence[str], *, recursive: bool) -> l
             namespace = meta.get("namespace") or ""
             if not isinstance(namespace, str):
                 raise click.UsageError(f"{source} has a {manifest['kind']} whose metadata.namespace is not a string.")
-            declared.append(Declared(manifest["kind"], namespace, meta["name"]))
+            declared.append(ManifestOrder(manifest["kind"], namespace, meta["name"]))
     if not declared:
         raise click.UsageError(f"There is no order in {', '.join(map(_title, paths))}.")
     return declared
@@ -101,13 +101,13 @@ def _contents(paths: Sequence[str], recursive: bool) -> Iterator[tuple[str, byte
         files = [Path(given)]
         try:
             if given == "-":
-                yield _title(given), saved.read_stream(sys.stdin.buffer, _title(given))
+                yield _title(given), text_files.read_stream(sys.stdin.buffer, _title(given))
                 continue
             if files[0].is_dir():
                 below = files[0].glob("**/*" if recursive else "*")
                 files = sorted(path for path in below if path.suffix in _SUFFIXES and path.is_file())
             for file in files:
-                yield str(file), saved.read(file)
+                yield str(file), text_files.read(file)
         except OSError as error:
             raise click.UsageError(f"{error.filename} cannot be read: {error.strerror}.") from None
 

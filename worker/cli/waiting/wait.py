@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import lookup, orders, rotations, show
-from worker.cli.arguments import Goal, OrderName, Selection
-from worker.cli.errors import NotDone, complain
+from worker.cli.arguments import OrderName, Selection, WaitGoal
+from worker.cli.clients import CliClients, cause
+from worker.cli.errors import CommandError, complain
 from worker.cli.listing import selecting
-from worker.cli.reach import Reach, cause
 from workflows.api.kinds import Kind
 from workflows.api.meta import Model, find
 from workflows.reconcile.conditions import READY
@@ -24,21 +24,21 @@ _POLLED = 10
 """The number of unfinished orders that one poll reads. The others follow as these finish."""
 
 
-class Waited(Model):
+class WaitResult(Model):
     """The result for one order. `state` is `deleted`, or a condition such as `Ready=True`."""
 
     order: str
     state: str
 
 
-class WaitedAll(Model):
+class WaitReport(Model):
     """The result for a file, a selection or several orders."""
 
-    orders: tuple[Waited, ...]
+    orders: tuple[WaitResult, ...]
 
 
 @dataclass
-class _Awaited:
+class _AwaitedOrder:
     """One order that the command waits for.
 
     uid       empty until the order has been read
@@ -48,7 +48,7 @@ class _Awaited:
     ref: OrderRef
     kind: Kind
     cluster: Cluster
-    goal: Goal
+    goal: WaitGoal
     uid: str = ""
     obstacle: str = "it has not been read yet"
 
@@ -58,23 +58,30 @@ class _Awaited:
 
 
 async def run(
-    reach: Reach, *, named: OrderName | Sequence[OrderName] | Selection, goal: Goal, timeout: float, output: str
+    reach: CliClients,
+    *,
+    named: OrderName | Sequence[OrderName] | Selection,
+    goal: WaitGoal,
+    timeout: float,
+    output: str,
 ) -> int:
     deadline = time.monotonic() + timeout
     awaited = [await _prepared(reach, ref, goal) for ref in await _refs(reach, named, goal)]
     await _poll(reach, awaited, deadline)
-    results = tuple(Waited(order=order.ref.workflow_id, state=order.state) for order in awaited if not order.obstacle)
+    results = tuple(
+        WaitResult(order=order.ref.workflow_id, state=order.state) for order in awaited if not order.obstacle
+    )
     if output not in show.DATA:
         for result in results:
             print(f"{result.order}: {result.state}")
     if late := _late_orders(awaited, timeout, brief=output not in show.DATA):
-        raise NotDone(late[0], more=late[1:])
+        raise CommandError(late[0], more=late[1:])
     if output in show.DATA:
-        show.data(results[0] if isinstance(named, OrderName) else WaitedAll(orders=results), output)
+        show.data(results[0] if isinstance(named, OrderName) else WaitReport(orders=results), output)
     return 0
 
 
-def _late_orders(awaited: Sequence[_Awaited], timeout: float, *, brief: bool) -> list[str]:
+def _late_orders(awaited: Sequence[_AwaitedOrder], timeout: float, *, brief: bool) -> list[str]:
     """Returns a line for each order that has not reached its goal. With `brief`, a common obstacle appears once."""
     lines = []
     first_with: dict[str, str] = {}
@@ -88,37 +95,42 @@ def _late_orders(awaited: Sequence[_Awaited], timeout: float, *, brief: bool) ->
     return lines
 
 
-async def _refs(reach: Reach, named: OrderName | Sequence[OrderName] | Selection, goal: Goal) -> list[OrderRef]:
+async def _refs(
+    reach: CliClients, named: OrderName | Sequence[OrderName] | Selection, goal: WaitGoal
+) -> list[OrderRef]:
     if not isinstance(named, Selection):
         names = [named] if isinstance(named, OrderName) else named
         return [OrderRef(**name._asdict()) for name in dict.fromkeys(names)]
     listed = await selecting.selected(reach, named)
     selecting.report_unread(listed, named, reach.settings)
     if listed.failed:
-        raise NotDone("the orders could not be listed")
+        raise CommandError("the orders could not be listed")
     refs = [order.ref for order in listed.orders if selecting.Filter(named).matches(order)]
     if goal.condition and not refs:  # for a deletion, no order is a success
-        raise NotDone(f"no orders match{named.in_namespace}")
+        raise CommandError(f"no orders match{named.in_namespace}")
     return refs
 
 
-async def _prepared(reach: Reach, ref: OrderRef, goal: Goal) -> _Awaited:
+async def _prepared(reach: CliClients, ref: OrderRef, goal: WaitGoal) -> _AwaitedOrder:
     if goal.condition:
         goal = goal._replace(condition=_condition_type(reach, ref.kind, goal.condition))
-    return _Awaited(ref, reach.kinds[ref.kind], await lookup.home(reach, ref), goal)
+    return _AwaitedOrder(ref, reach.kinds[ref.kind], await lookup.home(reach, ref), goal)
 
 
-def _condition_type(reach: Reach, kind: str, typed: str) -> str:
-    """Returns a condition's type in its proper case, such as `Ready` for `ready`. Raises NotDone if it is unknown."""
+def _condition_type(reach: CliClients, kind: str, typed: str) -> str:
+    """Returns a condition's type in its proper case, such as `Ready` for `ready`.
+
+    Raises CommandError if it is unknown.
+    """
     if typed.lower() == READY.lower():
         return READY  # the usual case does not wait for the import of the registry
     types = {type_.lower(): type_ for type_ in (READY, *reach.registry[kind].condition_types)}
     if typed.lower() not in types:
-        raise NotDone(f"a {kind} has no condition {typed!r}, only {', '.join(types.values())}", 2)
+        raise CommandError(f"a {kind} has no condition {typed!r}, only {', '.join(types.values())}", 2)
     return types[typed.lower()]
 
 
-async def _poll(reach: Reach, awaited: Sequence[_Awaited], deadline: float) -> None:
+async def _poll(reach: CliClients, awaited: Sequence[_AwaitedOrder], deadline: float) -> None:
     """Reads the orders repeatedly until all have reached their goal, or until the deadline.
 
     It prints each obstacle once, on stderr. The first and the last round read every unfinished order, and the rounds
@@ -149,8 +161,8 @@ async def _poll(reach: Reach, awaited: Sequence[_Awaited], deadline: float) -> N
         await asyncio.sleep(_POLL_SECONDS)
 
 
-async def _read_obstacle(reach: Reach, awaited: _Awaited) -> str:
-    """Reads the order, records its uid, and returns its obstacle. Raises NotDone if it cannot reach the goal."""
+async def _read_obstacle(reach: CliClients, awaited: _AwaitedOrder) -> str:
+    """Reads the order, records its uid, and returns its obstacle. Raises CommandError if it cannot reach the goal."""
     ref = awaited.ref
     try:
         raw = await awaited.cluster.get(awaited.kind, ref.namespace, ref.name)
@@ -164,7 +176,7 @@ async def _read_obstacle(reach: Reach, awaited: _Awaited) -> str:
         if awaits_deletion:
             return ""
         if awaited.uid:
-            raise NotDone(f"{ref.workflow_id} was deleted")
+            raise CommandError(f"{ref.workflow_id} was deleted")
         raise await lookup.missing(reach, ref)
     if awaits_deletion and awaited.uid not in ("", raw["metadata"]["uid"]):
         return ""  # it was deleted and created again
@@ -175,7 +187,7 @@ async def _read_obstacle(reach: Reach, awaited: _Awaited) -> str:
     return obstacle
 
 
-def _warn_of_rotation(reach: Reach, ref: OrderRef, order: orders.Order) -> None:
+def _warn_of_rotation(reach: CliClients, ref: OrderRef, order: orders.Order) -> None:
     if not rotations.has_ever_asked(order):
         return
     kind = reach.registry[ref.kind]
@@ -186,7 +198,7 @@ def _warn_of_rotation(reach: Reach, ref: OrderRef, order: orders.Order) -> None:
         complain(f"warning: the requested rotation of {name} is still waiting{cause}. See: c5c3-orders explain {name}")
 
 
-def _obstacle(kind: Kind, raw: Object, goal: Goal) -> str:
+def _obstacle(kind: Kind, raw: Object, goal: WaitGoal) -> str:
     """Returns why the order has not reached the goal. Empty if it has."""
     order = orders.order_of(kind, "", raw)
     if not goal.condition and not order.deleting:
@@ -196,6 +208,6 @@ def _obstacle(kind: Kind, raw: Object, goal: Goal) -> str:
         return order.cause
     if condition.observed_generation not in (None, raw["metadata"].get("generation")):
         return "its last change has not been reconciled yet"
-    if goal == Goal(READY) and order.deleting:
+    if goal == WaitGoal(READY) and order.deleting:
         return order.cause  # its condition is True until the teardown begins
     return "" if condition.status == goal.status else order.cause

@@ -111,9 +111,9 @@ def tracer_provider(otlp_endpoint: str | None, resource: Resource) -> TracerProv
     provider = TracerProvider(sampler, resource, shutdown_on_exit=False)
     provider.add_span_processor(OrderAttribute())
     if otlp_endpoint:
-        from worker.runtime.telemetry.spans import Spans  # the exporter is slow to import
+        from worker.runtime.telemetry.spans import QuietSpanExporter  # the exporter is slow to import
 
-        provider.add_span_processor(BatchSpanProcessor(Spans(otlp_endpoint)))
+        provider.add_span_processor(BatchSpanProcessor(QuietSpanExporter(otlp_endpoint)))
     return provider
 
 

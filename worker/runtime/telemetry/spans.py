@@ -26,7 +26,7 @@ class _FirstMessage(logging.Filter):
 _exporter_log = _FirstMessage()
 
 
-class Spans(SpanExporter):
+class QuietSpanExporter(SpanExporter):
     """Exports spans to the collector. During an outage it drops them, and logs only the start and the end."""
 
     def __init__(self, endpoint: str) -> None:

@@ -24,7 +24,7 @@ class CredentialRotationStatus(Model):
     """The status of a CredentialRotation.
 
     replaces      identifies the credential that is being replaced: an account's generation, or an object's uid
-    target_state  `Target.state` when the rotation was first requested
+    target_state  `RotationTarget.state` when the rotation was first requested
     """
 
     observed_generation: int = 0

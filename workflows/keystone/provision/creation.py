@@ -11,16 +11,16 @@ from workflows.keystone.child import (
     awaits_deletion,
 )
 from workflows.keystone.provision import adoption, probing
-from workflows.keystone.provision.probing import Probed
-from workflows.reconcile.decision import Act, annotate, write
-from workflows.reconcile.observed import Body, Seen
+from workflows.keystone.provision.probing import ManagedResource
+from workflows.reconcile.decision import WriteOperation, annotate, write
+from workflows.reconcile.observed import Body, Observed
 from workflows.reconcile.order import OrderRef
 
 _CLAIMED = "c5c3.io/found-while-claimed"
 """Annotation of a probe that has found another order's resource, which may be deleted when that order's claim is."""
 
 
-def decide_new(order: OrderRef, probed: Probed, wanted: Body, seen: Seen) -> ChildState:
+def decide_new(order: OrderRef, probed: ManagedResource, wanted: Body, seen: Observed) -> ChildState:
     """Creates the child once its name is free in Keystone and the order has claimed it."""
     obstacle = (
         _check_no_other_manager(probed, seen)
@@ -31,7 +31,7 @@ def decide_new(order: OrderRef, probed: Probed, wanted: Body, seen: Seen) -> Chi
     if obstacle:
         return obstacle
 
-    writes = [write(Act.APPLY, wanted)]
+    writes = [write(WriteOperation.APPLY, wanted)]
     probe = seen.of(probed.probe)
     if probe is not None and not probe.deleting:
         writes.append(probed.probe_deletion)
@@ -39,7 +39,7 @@ def decide_new(order: OrderRef, probed: Probed, wanted: Body, seen: Seen) -> Chi
     return ChildState(phase=Phase.WAITING, message=message, writes=tuple(writes))
 
 
-def _check_no_other_manager(probed: Probed, seen: Seen) -> ChildState | None:
+def _check_no_other_manager(probed: ManagedResource, seen: Observed) -> ChildState | None:
     """Reports a collision if the resource that the order would adopt is managed by a foreign K-ORC object.
 
     Nothing else detects that: an adoption has no probe, and an order taken over from CobaltCore has no claim.
@@ -61,19 +61,19 @@ def _check_no_other_manager(probed: Probed, seen: Seen) -> ChildState | None:
     return None
 
 
-def _check_name_is_free(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | None:
+def _check_name_is_free(order: OrderRef, probed: ManagedResource, seen: Observed) -> ChildState | None:
     """Probes Keystone for the name. Returns None if no resource has it, or the order may adopt that resource."""
     if probed.adopt:
         return None
     if waiting := probing.wait_for_probe(probed, seen, probing.BEFORE_CREATION):
         return waiting
     probe = probed.live_probe(seen)
-    if korc.read_probe(probe) is korc.Probe.RESOLVED:
+    if korc.read_probe(probe) is korc.ImportResult.RESOLVED:
         return _collision(order, probed, probe, seen)
     return None
 
 
-def _collision(order: OrderRef, probed: Probed, probe: Child, seen: Seen) -> ChildState:
+def _collision(order: OrderRef, probed: ManagedResource, probe: Child, seen: Observed) -> ChildState:
     """Reports the resource that the probe has found. The claim on its name shows whether it is another order's.
 
     Such a resource is in use, so the usual advice for a collision does not apply. The probe is repeated as soon as that
@@ -93,7 +93,7 @@ def _collision(order: OrderRef, probed: Probed, probe: Child, seen: Seen) -> Chi
     return collision
 
 
-def _claimed_by_another(probed: Probed) -> ChildState:
+def _claimed_by_another(probed: ManagedResource) -> ChildState:
     """Reports a collision with another order. That order is not named, because it may be another tenant's."""
     lease = f"{probed.child['metadata']['namespace']}/{probed.claim}"
     wording = probed.wording
@@ -101,7 +101,7 @@ def _claimed_by_another(probed: Probed) -> ChildState:
     return ChildState(phase=Phase.COLLISION, message=message)
 
 
-def take_claim(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | None:
+def take_claim(order: OrderRef, probed: ManagedResource, seen: Observed) -> ChildState | None:
     """Claims the name against other orders. Returns None once the order holds the claim."""
     holder = seen.claims.get(probed.claim)
     if holder == order.workflow_id:

@@ -17,14 +17,14 @@ from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup
 from workflows.keystone.manifests import with_enabled
 from workflows.keystone.provision import adoption, probing
-from workflows.keystone.provision.probing import Probed
-from workflows.reconcile.decision import Act, patch, write
-from workflows.reconcile.observed import Body, Seen, mention, reference_to
+from workflows.keystone.provision.probing import ManagedResource
+from workflows.reconcile.decision import WriteOperation, patch, write
+from workflows.reconcile.observed import Body, Observed, mention, reference_to
 
 _COMPARED_FIELDS = ("type", "interface", "url")
 
 
-def check_unchanged(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+def check_unchanged(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Returns None if the probe shows that the resource has not drifted from the child.
 
     Otherwise it returns the state to report: FAILED for a renamed user, for example, or WAITING with a write that
@@ -38,7 +38,7 @@ def check_unchanged(probed: Probed, child: Child, wanted: Body, seen: Seen) -> C
     )
 
 
-def check_import_is_recent(probed: Probed, seen: Seen) -> ChildState | None:
+def check_import_is_recent(probed: ManagedResource, seen: Observed) -> ChildState | None:
     """Repeats an import whose result is too old to permit a write."""
     probe = probed.live_probe(seen)
     imported_at = korc.reported_at(probe) or seen.now
@@ -47,19 +47,19 @@ def check_import_is_recent(probed: Probed, seen: Seen) -> ChildState | None:
     return None
 
 
-def apply_manifest(probed: Probed, child: Child, wanted: Body) -> ChildState:
+def apply_manifest(probed: ManagedResource, child: Child, wanted: Body) -> ChildState:
     """Returns the waiting state whose write applies this manifest to the child."""
     message = f"{mention(wanted)} has not been updated yet."
-    update = write(Act.APPLY, wanted, exact=probed.exact)
+    update = write(WriteOperation.APPLY, wanted, exact=probed.exact)
     return ChildState(phase=Phase.WAITING, message=message, writes=(update,), child=child)
 
 
-def with_probe_refresh(probed: Probed, seen: Seen, state: ChildState) -> ChildState:
+def with_probe_refresh(probed: ManagedResource, seen: Observed, state: ChildState) -> ChildState:
     """Adds the deletion of a stale probe to a state without writes, so that a repair in Keystone is noticed."""
     return replace(state, writes=probing.repeat_if_stale(probed.probe, probed.live_probe(seen), seen))
 
 
-def _check_import_is_complete(probed: Probed, seen: Seen) -> ChildState | None:
+def _check_import_is_complete(probed: ManagedResource, seen: Observed) -> ChildState | None:
     """Waits for the resource's fields. K-ORC reports an import in two requests, and the first has only the id."""
     probe = probed.live_probe(seen)
     if korc.up_to_date(probe):
@@ -67,14 +67,14 @@ def _check_import_is_complete(probed: Probed, seen: Seen) -> ChildState | None:
     return with_probe_refresh(probed, seen, _report_partial_import(probed, probe, seen))
 
 
-def _check_not_renamed(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+def _check_not_renamed(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     probe = probed.live_probe(seen)
     if name := adoption.renamed_to(child, wanted, probe):
         return with_probe_refresh(probed, seen, _report_rename(probed, probe, name))
     return None
 
 
-def _check_fields(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+def _check_fields(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     probe = probed.live_probe(seen)
     field = _drifted_field(child, wanted, probe)
     if not field:
@@ -84,7 +84,7 @@ def _check_fields(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Chi
     return with_probe_refresh(probed, seen, _report_changed_field(probed, probe, field))
 
 
-def _copy_to_child(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+def _copy_to_child(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Copies `enabled`, and a project's tags and description, from Keystone to the child. Returns None if they agree.
 
     Otherwise the next write would make K-ORC undo an administrator's change. For the same reason, one write has all.
@@ -134,7 +134,7 @@ def _predates_last_write(probe: Child, child: Child) -> bool:
     return created_at is not None and written_at is not None and created_at <= written_at
 
 
-def _report_partial_import(probed: Probed, probe: Child, seen: Seen) -> ChildState:
+def _report_partial_import(probed: ManagedResource, probe: Child, seen: Observed) -> ChildState:
     """Returns the state while the probe has reported the resource's id but not its fields: WAITING, and later FAILED.
 
     The fields never come if they do not fit K-ORC's CRD, as with a description of more than 255 characters.
@@ -150,7 +150,7 @@ def _report_partial_import(probed: Probed, probe: Child, seen: Seen) -> ChildSta
     return ChildState(phase=Phase.FAILED, message=message)
 
 
-def _report_rename(probed: Probed, probe: Child, name: str) -> ChildState:
+def _report_rename(probed: ManagedResource, probe: Child, name: str) -> ChildState:
     message = (
         f"{probed.wording.subject} ({probe.status.id}) was renamed to {name!r} in Keystone. Updates are blocked"
         " because K-ORC would revert the rename. The order resumes once the original name is restored."
@@ -158,7 +158,7 @@ def _report_rename(probed: Probed, probe: Child, name: str) -> ChildState:
     return ChildState(phase=Phase.FAILED, message=f"{message} {probed.wording.if_renamed}".strip())
 
 
-def _report_changed_field(probed: Probed, probe: Child, field: str) -> ChildState:
+def _report_changed_field(probed: ManagedResource, probe: Child, field: str) -> ChildState:
     message = (
         f"{probed.wording.subject} ({probe.status.id}) had its {field} changed to {probe.status.resource[field]!r} in"
         " Keystone. Updates are blocked because K-ORC would overwrite that change. The order resumes once the change"
@@ -167,6 +167,6 @@ def _report_changed_field(probed: Probed, probe: Child, field: str) -> ChildStat
     return ChildState(phase=Phase.FAILED, message=message)
 
 
-def _read_again(probed: Probed) -> ChildState:
+def _read_again(probed: ManagedResource) -> ChildState:
     message = f"{probed.wording.subject} is being read from Keystone again."
     return ChildState(phase=Phase.WAITING, message=message, writes=(probed.probe_deletion,))

@@ -17,17 +17,17 @@ from workflows.children.state import ChildState, Phase, as_declared
 from workflows.keystone import korc
 from workflows.keystone.child import switch_login
 from workflows.keystone.provision import adoption
-from workflows.reconcile.decision import Act, Write, write
+from workflows.reconcile.decision import Write, WriteOperation, write
 from workflows.reconcile.naming import CLAIMS
-from workflows.reconcile.observed import Body, Key, Seen, mention
-from workflows.reconcile.ownership import Marks, describe_foreign_child
+from workflows.reconcile.observed import Body, ObjectKey, Observed, mention
+from workflows.reconcile.ownership import OwnershipMarks, describe_foreign_child
 
 PROBE_TRUST = timedelta(minutes=2)
 """The age at which a resolved probe is repeated. An import does not detect that its resource was deleted."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Wording:
+class MessageParts:
     """The parts from which the messages about a resource are composed.
 
     named       the resource: `project 'billing'`
@@ -52,7 +52,7 @@ class Wording:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Probed:
+class ManagedResource:
     """Describes a managed child, the import that probes for its resource, and the Lease that claims its name.
 
     folded_claim    the Lease by which earlier releases claimed all spellings (`workflows.keystone.legacy`)
@@ -67,8 +67,8 @@ class Probed:
     child: Body
     probe: Body
     claim: str
-    marks: Marks
-    wording: Wording
+    marks: OwnershipMarks
+    wording: MessageParts
     folded_claim: str = ""
     adopt: bool = False
     same: Callable[[str, dict[str, Any]], bool] = lambda _name, _resource: False
@@ -78,11 +78,11 @@ class Probed:
 
     @property
     def probe_deletion(self) -> Write:
-        return write(Act.DELETE, self.probe)
+        return write(WriteOperation.DELETE, self.probe)
 
-    def live_probe(self, seen: Seen) -> Child:
+    def live_probe(self, seen: Observed) -> Child:
         """Returns the probe, which must exist. It does once `wait_for_probe` has returned None."""
-        return seen.children[Key.of(self.probe)]
+        return seen.children[ObjectKey.of(self.probe)]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -112,12 +112,12 @@ BEFORE_WRITE = ProbeWait(
 )
 
 
-def wait_for_probe(probed: Probed, seen: Seen, wait: ProbeWait) -> ChildState | None:
+def wait_for_probe(probed: ManagedResource, seen: Observed, wait: ProbeWait) -> ChildState | None:
     """Creates the probe and waits for its result. Returns None once it has one."""
     named = probed.wording.named
     probe = seen.of(probed.probe)
     if probe is None:
-        creation = write(Act.CREATE, probed.probe)
+        creation = write(WriteOperation.CREATE, probed.probe)
         return ChildState(phase=wait.phase, message=wait.missing.format(named=named), writes=(creation,))
 
     meta = probe.metadata
@@ -135,14 +135,16 @@ def wait_for_probe(probed: Probed, seen: Seen, wait: ProbeWait) -> ChildState | 
         message = f"The Keystone lookup of {named} is out of date and will be repeated."
         return ChildState(phase=wait.phase, message=message, writes=(probed.probe_deletion,))
 
-    if korc.read_probe(probe) is korc.Probe.PENDING:
+    if korc.read_probe(probe) is korc.ImportResult.PENDING:
         message = wait.pending.format(named=named, report=korc.quoted(probe))
         writes = (probed.probe_deletion,) if has_lost_resource(probe) else ()
         return ChildState(phase=wait.phase, message=message, child=probe, writes=writes)
     return None
 
 
-def check_name(probed: Probed, child: Child, seen: Seen, after: datetime | None = None) -> ChildState | None:
+def check_name(
+    probed: ManagedResource, child: Child, seen: Observed, after: datetime | None = None
+) -> ChildState | None:
     """Probes for the child's name. Returns None if it is free, or if the order's own resource has it.
 
     Otherwise it returns the wait for the probe, or a collision. A probe is repeated if it is older than K-ORC's latest
@@ -159,7 +161,7 @@ def check_name(probed: Probed, child: Child, seen: Seen, after: datetime | None 
         )
         return ChildState(phase=Phase.WAITING, message=message, writes=(probed.probe_deletion,))
 
-    if korc.read_probe(probe) is korc.Probe.ABSENT:
+    if korc.read_probe(probe) is korc.ImportResult.ABSENT:
         return None
     own_id = adoption.known_id(child, seen.ids)
     if own_id and probe.status.id == own_id:
@@ -172,7 +174,7 @@ def _is_older(probe: Child, time: datetime | None) -> bool:
     return created_at is not None and time is not None and created_at < time
 
 
-def collision(probed: Probed, probe: Child, seen: Seen) -> ChildState:
+def collision(probed: ManagedResource, probe: Child, seen: Observed) -> ChildState:
     """Reports that the probe has found a resource which the order did not create."""
     wording = probed.wording
     own_id = seen.ids.get(probed.child["kind"])
@@ -187,14 +189,14 @@ def collision(probed: Probed, probe: Child, seen: Seen) -> ChildState:
     return ChildState(phase=Phase.COLLISION, message=message, writes=repeat_if_stale(probed.probe, probe, seen))
 
 
-def is_stale(probe: Child, seen: Seen) -> bool:
+def is_stale(probe: Child, seen: Observed) -> bool:
     """True if the probe is older than `PROBE_TRUST`, so that its result may be outdated."""
     return korc.age(probe, seen.now) > PROBE_TRUST
 
 
-def repeat_if_stale(manifest: Body, probe: Child, seen: Seen) -> tuple[Write, ...]:
+def repeat_if_stale(manifest: Body, probe: Child, seen: Observed) -> tuple[Write, ...]:
     """Deletes a stale probe, so that the next decision creates it again and notices a change in Keystone."""
-    return (write(Act.DELETE, manifest),) if is_stale(probe, seen) else ()
+    return (write(WriteOperation.DELETE, manifest),) if is_stale(probe, seen) else ()
 
 
 def has_lost_resource(probe: Child) -> bool:
@@ -204,11 +206,15 @@ def has_lost_resource(probe: Child) -> bool:
 
 def read_claim(namespace: str, lease: str) -> Write:
     """Returns the request to find out who holds the Lease `lease`, without claiming it."""
-    return Write(act=Act.READ_CLAIM, kind=LEASE, namespace=namespace, name=lease)
+    return Write(act=WriteOperation.READ_CLAIM, kind=LEASE, namespace=namespace, name=lease)
 
 
 def acquire_claim(namespace: str, lease: str, label: str) -> Write:
     """Returns the write that claims a name with the Lease `lease`. `label` is the kind of name, such as `project`."""
     return Write(
-        act=Act.CLAIM, kind=LEASE, namespace=namespace, name=lease, body={"metadata": {"labels": {CLAIMS: label}}}
+        act=WriteOperation.CLAIM,
+        kind=LEASE,
+        namespace=namespace,
+        name=lease,
+        body={"metadata": {"labels": {CLAIMS: label}}},
     )

@@ -29,15 +29,15 @@ from workflows.keystone.child import (
     unlatch,
 )
 from workflows.keystone.provision import adoption, creation, drift, probing, updates
-from workflows.keystone.provision.probing import Probed
-from workflows.reconcile.decision import Act, write
+from workflows.keystone.provision.probing import ManagedResource
+from workflows.reconcile.decision import WriteOperation, write
 from workflows.reconcile.naming import LONGEST_PROJECT_NAME, keystone_name_key
-from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.observed import Body, Observed, mention
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import includes
 
 
-def decide_probed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState:
+def decide_probed(order: OrderRef, probed: ManagedResource, seen: Observed) -> ChildState:
     """Returns the child's state and next writes. The first check that applies decides."""
     child = seen.of(probed.child)
     if refused := _check_name_is_usable(probed, child):
@@ -69,7 +69,7 @@ def decide_probed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState:
     return ids.with_id_recorded(state, child)
 
 
-def _check_name_is_usable(probed: Probed, child: Child | None) -> ChildState | None:
+def _check_name_is_usable(probed: ManagedResource, child: Child | None) -> ChildState | None:
     """Rejects a name that begins like an interim name, is too long, or has white space at one end.
 
     Under such a name the order could get a resource that it did not ask for, so `adopt` does not permit it either.
@@ -94,7 +94,9 @@ def _check_name_is_usable(probed: Probed, child: Child | None) -> ChildState | N
 # -- a child that is not for the order's resource ---------------------------------------------------------------------
 
 
-def _check_left_by_earlier_order(order: OrderRef, probed: Probed, child: Child, seen: Seen) -> ChildState | None:
+def _check_left_by_earlier_order(
+    order: OrderRef, probed: ManagedResource, child: Child, seen: Observed
+) -> ChildState | None:
     """Rejects a child that an earlier order of this name created for another resource."""
     if former := adoption.other_identity(child, probed.child, seen.ids):
         effect = (
@@ -111,7 +113,7 @@ def _check_left_by_earlier_order(order: OrderRef, probed: Probed, child: Child, 
     return None
 
 
-def _check_adopted_foreign(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
+def _check_adopted_foreign(probed: ManagedResource, child: Child, seen: Observed) -> ChildState | None:
     """Abandons a child for which K-ORC has adopted a foreign resource, after the order's own had vanished.
 
     The foreign resource stays in Keystone, and the order starts again with the probe.
@@ -126,7 +128,7 @@ def _check_adopted_foreign(probed: Probed, child: Child, seen: Seen) -> ChildSta
     return ChildState(phase=Phase.COLLISION, message=message, writes=(abandon(child, probed.child),))
 
 
-def _check_replaced_project(probed: Probed, child: Child) -> ChildState | None:
+def _check_replaced_project(probed: ManagedResource, child: Child) -> ChildState | None:
     """Reports that K-ORC has created a second project. A person decides, because either may contain the team's data."""
     if not ids.is_replaced_project(child):
         return None
@@ -140,7 +142,9 @@ def _check_replaced_project(probed: Probed, child: Child) -> ChildState | None:
     return ChildState(phase=Phase.FAILED, message=message)
 
 
-def _check_refused_as_duplicate(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+def _check_refused_as_duplicate(
+    probed: ManagedResource, child: Child, wanted: Body, seen: Observed
+) -> ChildState | None:
     """Handles a child for which Keystone has answered 409, because another resource took the name after the probe.
 
     With `adopt`, a child that has an id is created again, to adopt that resource. Any other child is deleted if the
@@ -151,7 +155,9 @@ def _check_refused_as_duplicate(probed: Probed, child: Child, wanted: Body, seen
     if probed.adopt and child.status.id:
         # K-ORC adopts only for a child without an id.
         message = f"{mention(probed.child)} is being recreated to adopt {probed.wording.named}."
-        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, probed.child),), child=child)
+        return ChildState(
+            phase=Phase.WAITING, message=message, writes=(write(WriteOperation.DELETE, probed.child),), child=child
+        )
     return (
         _find_restored_project(probed, child, wanted, seen)
         or _delete_if_name_is_taken(probed, child, seen)
@@ -159,7 +165,7 @@ def _check_refused_as_duplicate(probed: Probed, child: Child, wanted: Body, seen
     )
 
 
-def _find_restored_project(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+def _find_restored_project(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Lets a restored child find its project, whose tags have changed. Returns None if the project is not the order's.
 
     K-ORC searches by all the child's tags, and then tries to create the project. The order's tag alone decides here.
@@ -182,7 +188,7 @@ def _find_restored_project(probed: Probed, child: Child, wanted: Body, seen: See
     )
 
 
-def _delete_if_name_is_taken(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
+def _delete_if_name_is_taken(probed: ManagedResource, child: Child, seen: Observed) -> ChildState | None:
     """Probes for the real name of a child whose resource does not have it yet. Returns None if the name is free.
 
     If it is taken, the child is deleted together with the report of the collision. The report alone would leave the
@@ -194,13 +200,13 @@ def _delete_if_name_is_taken(probed: Probed, child: Child, seen: Seen) -> ChildS
         return obstacle
     if obstacle.writes:
         return obstacle  # the probe is stale, and is repeated first
-    return replace(obstacle, writes=(write(Act.DELETE, probed.child),))
+    return replace(obstacle, writes=(write(WriteOperation.DELETE, probed.child),))
 
 
 # -- writes to an existing child --------------------------------------------------------------------------------------
 
 
-def _update_if_outdated(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+def _update_if_outdated(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Applies the manifest to a child that differs from it, once that is safe."""
     if as_declared(child, wanted):
         return None
@@ -210,7 +216,7 @@ def _update_if_outdated(probed: Probed, child: Child, wanted: Body, seen: Seen) 
     return _check_wake_up(probed, child, wanted, seen) or update
 
 
-def _follow_retention(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+def _follow_retention(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Sets whether the resource outlives the child, once that is safe."""
     if probed.retain is None or probed.retain == adoption.is_kept(child):
         return None
@@ -221,7 +227,7 @@ def _follow_retention(probed: Probed, child: Child, wanted: Body, seen: Seen) ->
     return _check_wake_up(probed, child, wanted, seen) or change
 
 
-def _retry_if_stopped(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+def _retry_if_stopped(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Makes K-ORC try again on a child on which it has stopped, once that is safe."""
     retry = _next_attempt(probed, child, seen)
     if retry is None or not retry.writes:  # no writes means that the backoff has not passed yet
@@ -229,7 +235,7 @@ def _retry_if_stopped(probed: Probed, child: Child, wanted: Body, seen: Seen) ->
     return _check_wake_up(probed, child, wanted, seen) or retry
 
 
-def _next_attempt(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
+def _next_attempt(probed: ManagedResource, child: Child, seen: Observed) -> ChildState | None:
     """Returns a retry for a child on which K-ORC has given up although another attempt can succeed, or else None."""
     if refreshing := overdue_refresh(child, seen):
         return refreshing
@@ -249,7 +255,7 @@ def _next_attempt(probed: Probed, child: Child, seen: Seen) -> ChildState | None
     return None
 
 
-def _as_reported(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState:
+def _as_reported(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState:
     """Returns the state that K-ORC reports, and wakes K-ORC if it is backing off after failed attempts."""
     reported = state_of(child, is_ready=_is_ready(probed, child, wanted))
     wake_up = waking.guarded_wake_up(child, seen)
@@ -258,7 +264,7 @@ def _as_reported(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Chil
     return _check_wake_up(probed, child, wanted, seen, failure=reported) or replace(reported, writes=wake_up)
 
 
-def _is_ready(probed: Probed, child: Child, wanted: Body) -> bool:
+def _is_ready(probed: ManagedResource, child: Child, wanted: Body) -> bool:
     if not child.status.id:
         return False
     if not probed.any_generation:
@@ -269,7 +275,7 @@ def _is_ready(probed: Probed, child: Child, wanted: Body) -> bool:
 
 
 def _check_wake_up(
-    probed: Probed, child: Child, wanted: Body, seen: Seen, failure: ChildState | None = None
+    probed: ManagedResource, child: Child, wanted: Body, seen: Observed, failure: ChildState | None = None
 ) -> ChildState | None:
     """Checks that waking K-ORC neither adopts a foreign resource nor undoes an administrator's change.
 
@@ -288,7 +294,7 @@ def _check_wake_up(
     return updates.check_before_write(probed, child, wanted, seen, failure)
 
 
-def _check_search_by_name(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+def _check_search_by_name(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Does the work of `_check_wake_up` for a child without an id, whose resource K-ORC will search for by name.
 
     Returns None if that search is harmless: the name is free, is the order's own, or the order may adopt its resource.

@@ -16,12 +16,12 @@ from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup
 from workflows.keystone.child import state_of, unlatch
 from workflows.keystone.provision import adoption, drift, probing
-from workflows.keystone.provision.probing import Probed
-from workflows.reconcile.observed import Body, Seen, mention
+from workflows.keystone.provision.probing import ManagedResource
+from workflows.reconcile.observed import Body, Observed, mention
 
 
 def check_before_write(
-    probed: Probed, child: Child, wanted: Body, seen: Seen, failure: ChildState | None = None
+    probed: ManagedResource, child: Child, wanted: Body, seen: Observed, failure: ChildState | None = None
 ) -> ChildState | None:
     """Reads the resource from Keystone by its id. Returns None once it is safe to write the child.
 
@@ -41,7 +41,7 @@ def check_before_write(
     )
 
 
-def while_disabled(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+def while_disabled(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Reports a resource that is disabled, and repeats its import until an administrator has enabled it."""
     if not adoption.declares_disabled(child) or not child.status.id:
         return None
@@ -66,7 +66,7 @@ def while_disabled(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Ch
     return drift.with_probe_refresh(by_id, seen, ChildState(phase=Phase.FAILED, message=message))
 
 
-def if_vanished(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+def if_vanished(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Handles a child on which K-ORC has stopped after a 404. Returns None for any other child.
 
     A gateway may have sent that 404, so K-ORC is woken if an import finds the resource.
@@ -90,7 +90,7 @@ def if_vanished(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Child
     return replace(reported, message=f"{reported.message}. {probed.wording.recreate}", writes=obstacle.writes)
 
 
-def without_probe(probed: Probed, seen: Seen, state: ChildState) -> ChildState:
+def without_probe(probed: ManagedResource, seen: Observed, state: ChildState) -> ChildState:
     """Adds to `state` the deletion of a probe that no write needs any more."""
     probe = seen.of(probed.probe)
     if probe is None or probe.deleting or not probed.marks.own(probe.metadata):
@@ -98,14 +98,14 @@ def without_probe(probed: Probed, seen: Seen, state: ChildState) -> ChildState:
     return replace(state, writes=(*state.writes, probed.probe_deletion))
 
 
-def _with_probe_by_id(probed: Probed, child: Child) -> Probed:
+def _with_probe_by_id(probed: ManagedResource, child: Child) -> ManagedResource:
     if not lookup.is_importable(child.status.id):
         return probed  # K-ORC cannot import such an id, so the probe searches by name
     spec = {**probed.probe["spec"], "import": {"id": child.status.id}}
     return replace(probed, probe={**probed.probe, "spec": spec})
 
 
-def _check_exists(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
+def _check_exists(probed: ManagedResource, child: Child, seen: Observed) -> ChildState | None:
     """Reports a resource that the probe has not found under the child's id. Returns None if it was found."""
     if probed.live_probe(seen).status.id == child.status.id:
         return None

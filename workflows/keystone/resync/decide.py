@@ -23,13 +23,13 @@ from workflows.declaration.inspection import Inspection
 from workflows.keystone import findings, korc, lookup
 from workflows.keystone.provision import adoption
 from workflows.keystone.resync import messages, probes, record
-from workflows.keystone.resync.probes import Reply
+from workflows.keystone.resync.probes import InspectionProgress
 from workflows.keystone.resync.rejection import describe_rejected_admin
-from workflows.reconcile import pace
+from workflows.reconcile import poll_intervals
 from workflows.reconcile.decision import Write
-from workflows.reconcile.inspecting import Inspecting, InspectionState
+from workflows.reconcile.inspection_payloads import InspectionInput, InspectionState
 from workflows.reconcile.naming import CLAIMS
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 from workflows.reconcile.times import rfc3339
 from workflows.reconcile.verdict import Verdict
 
@@ -63,30 +63,30 @@ class FinalWrites:
 
 
 @dataclass(frozen=True)
-class Inquiry:
+class DriftCheck:
     """Decides whether an order asks Keystone about its resources now, and how its conditions report the result.
 
     Each reconciliation creates its own instance.
     """
 
-    request: Inspecting
+    request: InspectionInput
     inspection: Inspection
     children: Manifests
 
-    def subjects(self, seen: Seen) -> list[Child]:
+    def subjects(self, seen: Observed) -> list[Child]:
         """Returns the children whose resources an inspection checks in Keystone."""
         return self._covered_by({verdict.type for verdict in self.request.verdicts if self._is_checked(verdict)}, seen)
 
     def _is_checked(self, verdict: Verdict) -> bool:
         return verdict.status or verdict.reason in self.inspection.inspector.despite
 
-    def _covered_by(self, types: Collection[str], seen: Seen) -> list[Child]:
+    def _covered_by(self, types: Collection[str], seen: Observed) -> list[Child]:
         """Returns the children whose findings are reported on these condition types."""
         candidates = filter(self._is_subject, seen.children.values())
         subjects = [child for child in candidates if self._type_of(child) in types]
         return sorted(subjects, key=lambda child: (KINDS.index(child.kind), child.metadata.name))
 
-    def start_if_due(self, new_id: str, seen: Seen) -> InspectionState:
+    def start_if_due(self, new_id: str, seen: Observed) -> InspectionState:
         """Starts an inspection with the id `new_id` if one is due, and returns the resulting state.
 
         A pending inspection is dropped if the order is paused or has nothing to check.
@@ -101,10 +101,10 @@ class Inquiry:
             return state
         return state.model_copy(update={"id": new_id, "asked_at": seen.now, "wanted": False})
 
-    def reply(self, state: InspectionState, seen: Seen) -> Reply:
+    def reply(self, state: InspectionState, seen: Observed) -> InspectionProgress:
         return probes.decide_reply(state.id, self.subjects(seen), self.children, seen)
 
-    def final_writes(self, reply: Reply, seen: Seen) -> FinalWrites:
+    def final_writes(self, reply: InspectionProgress, seen: Observed) -> FinalWrites:
         writes: list[Write] = []
         for child in self.subjects(seen):
             if child.metadata.uid in reply.findings:
@@ -113,7 +113,7 @@ class Inquiry:
         writes += probes.discard_all(probes.own_probes(self.children, seen), seen, failing=bool(reply.failure))
         return FinalWrites(tuple(writes))
 
-    def _lost_claims(self, reply: Reply, seen: Seen) -> list[Write]:
+    def _lost_claims(self, reply: InspectionProgress, seen: Observed) -> list[Write]:
         """Returns the writes that claim a name again, for each resource that has the declared name but no Lease."""
         if self.inspection.claims is None:
             return []
@@ -128,11 +128,11 @@ class Inquiry:
             if kind in confirmed and kind.kind.lower() not in held and claim.name not in seen.claims
         ]
 
-    def verdicts(self, state: InspectionState, seen: Seen) -> tuple[Verdict, ...]:
+    def verdicts(self, state: InspectionState, seen: Observed) -> tuple[Verdict, ...]:
         """Returns the verdicts of the steps, changed to report the findings and the state of the inspection."""
         return tuple(self._verdict(verdict, state, seen) for verdict in self.request.verdicts)
 
-    def _verdict(self, verdict: Verdict, state: InspectionState, seen: Seen) -> Verdict:
+    def _verdict(self, verdict: Verdict, state: InspectionState, seen: Observed) -> Verdict:
         """Returns one verdict of the steps, turned False if one of its children has a finding."""
         own = self._covered_by({verdict.type}, seen)
         if not own or verdict.reason in findings.REASONS:  # with such a reason, the step has read Keystone itself
@@ -176,7 +176,7 @@ class Inquiry:
             )
         return remarks
 
-    def _due_at(self, state: InspectionState, seen: Seen) -> datetime | None:
+    def _due_at(self, state: InspectionState, seen: Observed) -> datetime | None:
         """Returns when the next inspection begins or the open one is checked again, or None if neither will happen."""
         if self._is_paused:
             return None
@@ -187,7 +187,7 @@ class Inquiry:
             return None
         return state.asked_at + pause if state.asked_at else seen.now
 
-    def _pause(self, state: InspectionState, seen: Seen) -> timedelta | None:
+    def _pause(self, state: InspectionState, seen: Observed) -> timedelta | None:
         """Returns the time between the last inspection and the next, or None if no further one is planned."""
         if state.wanted:
             return LEAST_PAUSE
@@ -237,7 +237,7 @@ class Inquiry:
         return bool(order.paused) or order.restoring
 
 
-def closed(state: InspectionState, reply: Reply, now: datetime) -> InspectionState:
+def closed(state: InspectionState, reply: InspectionProgress, now: datetime) -> InspectionState:
     """Returns the state after an inspection that has ended or failed."""
     failing_since = None
     if reply.failure:
@@ -248,4 +248,4 @@ def closed(state: InspectionState, reply: Reply, now: datetime) -> InspectionSta
 
 def _pause_after(lasted: timedelta) -> timedelta:
     """Returns the backoff for a problem that has lasted this long."""
-    return timedelta(seconds=pace.repeat_interval(lasted.total_seconds()))
+    return timedelta(seconds=poll_intervals.repeat_interval(lasted.total_seconds()))

@@ -8,9 +8,9 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
 from workflows.declaration.inspection import Claims, Inspection, Inspector
 from workflows.declaration.steps import ConditionType
-from workflows.keystone.characters import describe_unstorable
 from workflows.keystone.membership import KEEPS_PASSWORD
 from workflows.keystone.resync import probes, record
+from workflows.keystone.unsupported_characters import describe_unstorable
 
 KEYSTONE = Inspector(
     "ask_keystone",

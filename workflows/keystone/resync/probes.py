@@ -21,8 +21,8 @@ from workflows.keystone import korc, lookup
 from workflows.keystone.provision import adoption
 from workflows.keystone.resync import record
 from workflows.keystone.resync.record import RecordedFinding
-from workflows.reconcile.decision import Act, Write, patch, write
-from workflows.reconcile.observed import Body, Seen, fingerprint, reference_to
+from workflows.reconcile.decision import Write, WriteOperation, patch, write
+from workflows.reconcile.observed import Body, Observed, fingerprint, reference_to
 from workflows.reconcile.ownership import describe_foreign_child
 
 SUFFIX = f"-resync{lookup.PROBE}"
@@ -36,7 +36,7 @@ _BETWEEN_PROOFS = timedelta(minutes=1)
 
 
 @dataclass(frozen=True, kw_only=True)
-class Reply:
+class InspectionProgress:
     """The progress or result of an inspection.
 
     linger    the inspection is still open, and `writes` has its next writes
@@ -56,7 +56,7 @@ def is_probe(child: Child) -> bool:
     return child.metadata.name.endswith(SUFFIX)
 
 
-def discard(live: Child, seen: Seen, *, failing: bool = False) -> tuple[Write, ...]:
+def discard(live: Child, seen: Observed, *, failing: bool = False) -> tuple[Write, ...]:
     """Deletes a probe or its Secret, and removes its finalizers if the deletion hangs.
 
     That is safe, because neither object has a resource in Keystone to clean up.
@@ -64,7 +64,7 @@ def discard(live: Child, seen: Seen, *, failing: bool = False) -> tuple[Write, .
     failing  Keystone does not respond, so the deletion would hang
     """
     if not live.deleting:
-        return (write(Act.DELETE, reference_to(live)),)
+        return (write(WriteOperation.DELETE, reference_to(live)),)
     # K-ORC logs in before it releases a probe, and never removes a finalizer that a restore has set.
     deleting_for = seen.now - (live.metadata.deletion_timestamp or seen.now)
     is_stuck = failing or korc.is_retrying(live) or deleting_for > korc.RESPONSE_TIME
@@ -73,15 +73,17 @@ def discard(live: Child, seen: Seen, *, failing: bool = False) -> tuple[Write, .
     return ()
 
 
-def own_probes(children: Manifests, seen: Seen) -> list[Child]:
+def own_probes(children: Manifests, seen: Observed) -> list[Child]:
     return [child for child in seen.children.values() if is_probe(child) and children.marks.own(child.metadata)]
 
 
-def discard_all(probes: Sequence[Child], seen: Seen, *, failing: bool = False) -> tuple[Write, ...]:
+def discard_all(probes: Sequence[Child], seen: Observed, *, failing: bool = False) -> tuple[Write, ...]:
     return tuple(due for probe in probes for due in discard(probe, seen, failing=failing))
 
 
-def decide_reply(inspection_id: str, subjects: Sequence[Child], children: Manifests, seen: Seen) -> Reply:
+def decide_reply(
+    inspection_id: str, subjects: Sequence[Child], children: Manifests, seen: Observed
+) -> InspectionProgress:
     """Returns the next writes of the inspection of these children, or its findings once it is complete."""
     stamp = fingerprint(" ".join([inspection_id, *map(record.version_of, subjects)]).encode())[:16]
     former = [
@@ -91,7 +93,7 @@ def decide_reply(inspection_id: str, subjects: Sequence[Child], children: Manife
     ]
     if former:
         # K-ORC does not repeat an import that has resolved, so an inspection cannot use the probes of another.
-        return Reply(writes=discard_all(former, seen), linger=True)
+        return InspectionProgress(writes=discard_all(former, seen), linger=True)
     before = _proof("before", stamp, children)
     if unanswered := _until_proved(before, children, seen):
         return unanswered
@@ -99,13 +101,17 @@ def decide_reply(inspection_id: str, subjects: Sequence[Child], children: Manife
     if unanswered := _until_reported(imports, children, seen):
         return unanswered
     probes = _live_objects(imports, seen)
-    empty = [body for body, probe in zip(imports, probes, strict=True) if korc.read_probe(probe) is korc.Probe.ABSENT]
+    empty = [
+        body for body, probe in zip(imports, probes, strict=True) if korc.read_probe(probe) is korc.ImportResult.ABSENT
+    ]
     if empty and (unproved := _until_gone(empty, before, _proof("after", stamp, children), children, seen)):
         return unproved
     return _findings(subjects, probes, children.plane.region, seen)
 
 
-def _until_gone(empty: Sequence[Body], before: Body, after: Body, children: Manifests, seen: Seen) -> Reply | None:
+def _until_gone(
+    empty: Sequence[Body], before: Body, after: Body, children: Manifests, seen: Observed
+) -> InspectionProgress | None:
     """Returns None once the resources of these empty probes are known to be gone.
 
     Unlike other lookups, this one is not repeated after a failure, because the whole inspection is.
@@ -114,15 +120,17 @@ def _until_gone(empty: Sequence[Body], before: Body, after: Body, children: Mani
         return unproved
     (first,) = _live_objects([before], seen)
     match lookup.look_up(lookup.Lookup(probes=empty, proof=after, marks=children.marks, message=""), seen):
-        case lookup.Gone(second) if korc.age(first, seen.now) - korc.age(second, seen.now) <= _BETWEEN_PROOFS:
+        case lookup.ResourceGone(second) if korc.age(first, seen.now) - korc.age(second, seen.now) <= _BETWEEN_PROOFS:
             return None
-        case lookup.Asking(writes=writes) if writes and all(due.act is not Act.DELETE for due in writes):
-            return Reply(writes=writes, linger=True)  # the ControlPlane's credential has changed
+        case lookup.LookupPending(writes=writes) if writes and all(
+            due.act is not WriteOperation.DELETE for due in writes
+        ):
+            return InspectionProgress(writes=writes, linger=True)  # the ControlPlane's credential has changed
         case _:
-            return Reply(failure="The K-ORC lookups took too long to confirm that a resource is missing.")
+            return InspectionProgress(failure="The K-ORC lookups took too long to confirm that a resource is missing.")
 
 
-def _until_proved(proof: Body, children: Manifests, seen: Seen) -> Reply | None:
+def _until_proved(proof: Body, children: Manifests, seen: Observed) -> InspectionProgress | None:
     """Creates the proof and waits for it. Returns None once it has resolved, which shows that Keystone responds."""
     if unanswered := _until_reported([proof], children, seen):
         return unanswered
@@ -135,48 +143,50 @@ def _until_proved(proof: Body, children: Manifests, seen: Seen) -> Reply | None:
         cause = lookup.importing({**proof, "metadata": meta}, children.plane.cred_ref, {"id": korc.NO_ID})
         if failed := _until_reported([cause], children, seen):
             return failed
-    return Reply(
+    return InspectionProgress(
         failure="K-ORC's test lookup of a resource that always exists in Keystone found nothing. A gateway may"
         " have no route to Keystone."
     )
 
 
-def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Seen) -> Reply | None:
+def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Observed) -> InspectionProgress | None:
     """Creates the imports and waits for them. Returns None once each has found its resource, or has found nothing."""
     if absent := [body for body in bodies if seen.of(body) is None]:
-        return Reply(writes=tuple(write(Act.CREATE, body) for body in absent), linger=True)
+        return InspectionProgress(writes=tuple(write(WriteOperation.CREATE, body) for body in absent), linger=True)
     probes = _live_objects(bodies, seen)
     for probe in probes:
         meta = probe.metadata
         if not children.marks.own(meta):
             is_import = "import" in probe.spec
-            return Reply(failure=describe_foreign_child(probe.kind, meta.namespace, meta.name, is_import=is_import))
+            return InspectionProgress(
+                failure=describe_foreign_child(probe.kind, meta.namespace, meta.name, is_import=is_import)
+            )
     pending = [probe for probe in probes if not _has_result(probe, seen)]
     for probe in pending:
         # K-ORC would retry by itself, but a late result could hide an outage between the two proofs.
         has_failed = korc.is_retrying(probe) or korc.terminal_error(probe) is not None
         if has_failed or korc.age(probe, seen.now) > PATIENCE:
-            return Reply(failure=korc.quoted(probe), refused=korc.login_refused(probe))
-    return Reply(linger=True) if pending else None
+            return InspectionProgress(failure=korc.quoted(probe), refused=korc.login_refused(probe))
+    return InspectionProgress(linger=True) if pending else None
 
 
-def _has_result(probe: Child, seen: Seen) -> bool:
+def _has_result(probe: Child, seen: Observed) -> bool:
     if probe.status.id and not korc.up_to_date(probe):
         # K-ORC reports the id first, and the resource in a second request. If that is overdue, the id is the result.
         return not probe.status.conditions and korc.age(probe, seen.now) > korc.RESPONSE_TIME
-    return korc.read_probe(probe) is not korc.Probe.PENDING
+    return korc.read_probe(probe) is not korc.ImportResult.PENDING
 
 
-def _live_objects(bodies: Sequence[Body], seen: Seen) -> list[Child]:
+def _live_objects(bodies: Sequence[Body], seen: Observed) -> list[Child]:
     return [live for body in bodies if (live := seen.of(body))]
 
 
-def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, seen: Seen) -> Reply:
+def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, seen: Observed) -> InspectionProgress:
     """Compares each child with the result of its import, and returns the findings."""
     findings: dict[str, RecordedFinding | None] = {}
     failure = ""
     for child, probe in zip(subjects, probes, strict=True):
-        if korc.read_probe(probe) is korc.Probe.ABSENT:
+        if korc.read_probe(probe) is korc.ImportResult.ABSENT:
             findings[child.metadata.uid] = record.missing(child, seen.now)
         elif korc.terminal_error(probe) is not None:
             findings[child.metadata.uid] = None  # several matches, as for a Keystone role that is also inherited
@@ -190,7 +200,7 @@ def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, s
                 " usual cause is a description that is too long for K-ORC. Ask an administrator to shorten it to 255"
                 " characters."
             )
-    return Reply(findings=findings, failure=failure)
+    return InspectionProgress(findings=findings, failure=failure)
 
 
 def _is_inconclusive(child: Child, probe: Child) -> bool:

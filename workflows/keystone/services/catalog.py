@@ -22,23 +22,23 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
 from workflows.api.orders.keystoneservice import Endpoint
 from workflows.children.manifests import Manifests
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.children.state import ChildState, Phase, blocking, writes_of
 from workflows.keystone import korc, lookup
 from workflows.keystone.child import blocked, decide_child, decide_import, detach_without_login
 from workflows.keystone.manifests import imported, managed
 from workflows.keystone.provision import adoption
-from workflows.keystone.provision.probing import Probed, Wording
+from workflows.keystone.provision.probing import ManagedResource, MessageParts
 from workflows.keystone.services import endpoints
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import claim_name
-from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.observed import Body, Observed, mention
 from workflows.reconcile.verdict import Verdict, not_ready
 
 _READY = ChildState(phase=Phase.READY)
 
 
-class Suffixes(NamedTuple):
+class EndpointSuffixes(NamedTuple):
     """The suffixes of an endpoint's two children, with `{}` for the interface."""
 
     plain: str
@@ -49,7 +49,7 @@ class Suffixes(NamedTuple):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Entry:
+class CatalogManifests:
     """Builds the children of one service in the catalog.
 
     adopt         the order takes over an existing service and its endpoints
@@ -61,7 +61,7 @@ class Entry:
     type: str
     name: str
     endpoints: Sequence[Endpoint]
-    suffixes: Suffixes
+    suffixes: EndpointSuffixes
     adopt: bool = False
     probes_new: bool = False
 
@@ -94,7 +94,7 @@ class Entry:
     def regional_endpoint(self, declared: Endpoint) -> dict[str, Any]:
         return self._endpoint(declared, self.suffixes.regional, regionRef=self.children.name("region"))
 
-    def current(self, declared: Endpoint, seen: Seen) -> dict[str, Any]:
+    def current(self, declared: Endpoint, seen: Observed) -> dict[str, Any]:
         """Returns the manifest of the child that serves this endpoint now, which is the regional one if possible."""
         regional = self.regional_endpoint(declared)
         if KORC_REGION in seen.unserved:
@@ -106,14 +106,14 @@ class Entry:
             return self.endpoint(declared)  # it has yet to move
         return regional
 
-    def own(self, body: Body, seen: Seen) -> Child | None:
+    def own(self, body: Body, seen: Observed) -> Child | None:
         """Returns the live child for this manifest, or None if it is missing or foreign."""
         live = seen.of(body)
         if live is None or not self.children.marks.own(live.metadata):
             return None
         return live
 
-    def endpoint_id(self, declared: Endpoint, seen: Seen) -> str:
+    def endpoint_id(self, declared: Endpoint, seen: Observed) -> str:
         """Returns the endpoint's Keystone id: that of the regional child, or until it has one, of the plain child."""
         for body in (self.regional_endpoint(declared), self.endpoint(declared)):
             live = self.own(body, seen)
@@ -121,7 +121,7 @@ class Entry:
                 return live.status.id
         return ""
 
-    def read_by_name(self, seen: Seen) -> list[Body]:
+    def read_by_name(self, seen: Observed) -> list[Body]:
         """Returns the Region and Endpoints that the step has to read by name, in addition to its list by label.
 
         That list misses a foreign object with a child's name, and some children that CobaltCore has made.
@@ -136,16 +136,19 @@ class Entry:
                 bodies.append(self.endpoint(declared))  # it may have yet to move
         return bodies
 
-    def probed(self, *, remedy: str, recreate: str) -> Probed:
-        """Describes the Service, its probe and its claim for `decide_probed`. `Wording` explains the two arguments."""
+    def probed(self, *, remedy: str, recreate: str) -> ManagedResource:
+        """Describes the Service, its probe and its claim for `decide_probed`.
+
+        `MessageParts` explains the two arguments.
+        """
         named = f"service {self.name!r} of type {self.type!r}"
-        return Probed(
+        return ManagedResource(
             child=self.service,
             probe=self.probe,
             claim=self.claim,
             folded_claim=self.folded_claim,
             marks=self.children.marks,
-            wording=Wording(named=named, where="the catalog", remedy=remedy, recreate=recreate),
+            wording=MessageParts(named=named, where="the catalog", remedy=remedy, recreate=recreate),
             adopt=self.adopt,
             same=lambda name, resource: (resource.get("type"), name) == (self.type, self.name),
         )
@@ -156,7 +159,9 @@ class Entry:
         return managed(self.children, KORC_ENDPOINT, suffix.format(declared.interface), resource | more)
 
 
-def decide_endpoints(entry: Entry, service: ChildState, seen: Seen, check: ChildState = _READY) -> list[ChildState]:
+def decide_endpoints(
+    entry: CatalogManifests, service: ChildState, seen: Observed, check: ChildState = _READY
+) -> list[ChildState]:
     """Returns the states of the region's import and of the endpoints.
 
     service  the state of the Service
@@ -183,7 +188,7 @@ def decide_endpoints(entry: Entry, service: ChildState, seen: Seen, check: Child
     return states
 
 
-def kept_endpoints(entry: Entry, seen: Seen) -> set[str]:
+def kept_endpoints(entry: CatalogManifests, seen: Observed) -> set[str]:
     """Returns the names of the Endpoint children and imports that are still needed. The caller deletes the others."""
     names = endpoints.probes_of(_probed_first(entry, seen), entry.children)
     for declared in entry.endpoints:
@@ -196,7 +201,12 @@ def kept_endpoints(entry: Entry, seen: Seen) -> set[str]:
 
 
 def decide_condition(
-    entry: Entry, states: Sequence[ChildState], swept: Removing, seen: Seen, type_: str, reasons: Mapping[Phase, str]
+    entry: CatalogManifests,
+    states: Sequence[ChildState],
+    swept: RemovalDecision,
+    seen: Observed,
+    type_: str,
+    reasons: Mapping[Phase, str],
 ) -> Decision:
     """Returns the condition `type_` and the next writes.
 
@@ -216,7 +226,7 @@ def decide_condition(
     return Decision(verdict=verdict, writes=writes)
 
 
-def describe_plain(entry: Entry, seen: Seen) -> str:
+def describe_plain(entry: CatalogManifests, seen: Observed) -> str:
     """Returns the advice for endpoints without a region, or an empty string if there are none.
 
     The advice ends in commands to copy, so nothing may follow it in a message.
@@ -231,12 +241,12 @@ def describe_plain(entry: Entry, seen: Seen) -> str:
     )
 
 
-def _plain_ids(entry: Entry, seen: Seen) -> list[str]:
+def _plain_ids(entry: CatalogManifests, seen: Observed) -> list[str]:
     plain = (entry.own(entry.endpoint(declared), seen) for declared in entry.endpoints)
     return [live.status.id for live in plain if live is not None and live.status.id]
 
 
-def _region_states(entry: Entry, seen: Seen) -> list[ChildState]:
+def _region_states(entry: CatalogManifests, seen: Observed) -> list[ChildState]:
     """Returns the state of the region's import, or no state if the import is not needed."""
     if KORC_REGION in seen.unserved:
         return []
@@ -247,18 +257,18 @@ def _region_states(entry: Entry, seen: Seen) -> list[ChildState]:
     return [decide_import(entry.region, entry.children.marks, seen)]
 
 
-def _current_state(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState:
+def _current_state(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> ChildState:
     return endpoints.decide_endpoint(entry.current(declared, seen), entry.children, seen, {"serviceID": entry.service})
 
 
-def _is_new(entry: Entry, declared: Endpoint, seen: Seen) -> bool:
+def _is_new(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> bool:
     """True if the next write for this endpoint would make K-ORC create one in Keystone, or adopt an existing one."""
     if _plain_child_to_move(entry, declared, seen) is not None:
         return True
     return endpoints.could_adopt(entry.current(declared, seen), seen)
 
 
-def _probed_first(entry: Entry, seen: Seen) -> list[Body]:
+def _probed_first(entry: CatalogManifests, seen: Observed) -> list[Body]:
     """Returns the manifests of the endpoints that may be written only after a probe has found no foreign match."""
     bodies: list[Body] = []
     for declared in entry.endpoints:
@@ -271,7 +281,7 @@ def _probed_first(entry: Entry, seen: Seen) -> list[Body]:
     return bodies
 
 
-def _plain_child_to_move(entry: Entry, declared: Endpoint, seen: Seen) -> Child | None:
+def _plain_child_to_move(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> Child | None:
     """Returns the endpoint's plain child if it is time to create the regional one, and otherwise None."""
     if KORC_REGION in seen.unserved or seen.of(entry.regional_endpoint(declared)) is not None:
         return None
@@ -281,7 +291,7 @@ def _plain_child_to_move(entry: Entry, declared: Endpoint, seen: Seen) -> Child 
     return plain
 
 
-def _move(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState | None:
+def _move(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> ChildState | None:
     """Begins to replace the endpoint's plain child by creating the regional one. Returns None if that is not due."""
     plain = _plain_child_to_move(entry, declared, seen)
     if plain is None:
@@ -291,7 +301,7 @@ def _move(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState | None:
     return decide_child(entry.regional_endpoint(declared), entry.children.marks, seen)
 
 
-def _successor(entry: Entry, declared: Endpoint, seen: Seen) -> Child | None:
+def _successor(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> Child | None:
     """Returns the regional child once it has its endpoint in Keystone, and None before that."""
     live = entry.own(entry.regional_endpoint(declared), seen)
     if live is None or live.deleting:
@@ -315,7 +325,7 @@ def _is_replaced(plain: Child, successor: Child | None) -> bool:
     return has_other_endpoint or adoption.is_kept(plain)
 
 
-def _hand_over(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState | None:
+def _hand_over(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> ChildState | None:
     """Detaches a plain child whose deletion could remove the regional child's endpoint, or returns None."""
     plain = entry.own(entry.endpoint(declared), seen)
     successor = _successor(entry, declared, seen)

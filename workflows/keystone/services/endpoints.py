@@ -17,16 +17,16 @@ from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, foreign_or_deleting
 from workflows.keystone import ids, korc, lookup
 from workflows.keystone.child import decide_child, unlatch
-from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
+from workflows.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 from workflows.keystone.manifests import with_enabled
 from workflows.keystone.provision import adoption, updates
-from workflows.keystone.provision.probing import Probed, Wording, repeat_if_stale
-from workflows.reconcile.decision import Act, Write
-from workflows.reconcile.observed import Body, Seen, reference_to
+from workflows.keystone.provision.probing import ManagedResource, MessageParts, repeat_if_stale
+from workflows.reconcile.decision import Write, WriteOperation
+from workflows.reconcile.observed import Body, Observed, reference_to
 from workflows.reconcile.ownership import includes
 
 
-def decide_endpoint(wanted: Body, children: Manifests, seen: Seen, joins: Mapping[str, Body]) -> ChildState:
+def decide_endpoint(wanted: Body, children: Manifests, seen: Observed, joins: Mapping[str, Body]) -> ChildState:
     """Returns the endpoint's state and next writes. `decide_child` describes `joins`."""
     live = seen.of(wanted)
     probed = _probed(wanted, children)
@@ -37,7 +37,7 @@ def decide_endpoint(wanted: Body, children: Manifests, seen: Seen, joins: Mappin
     if adoption.declares_disabled(live):
         wanted = with_enabled(wanted, enabled=False)  # an order never enables what an administrator has disabled
     state = decide_child(wanted, children.marks, seen, joins)
-    if any(due.act is Act.WAKE for due in state.writes):
+    if any(due.act is WriteOperation.WAKE for due in state.writes):
         # A wake-up retries after an error, so that error stays in the condition while the import checks the endpoint.
         return updates.check_before_write(probed, live, wanted, seen, failure=state) or state
     if any(_makes_korc_write(due, live) for due in state.writes):
@@ -53,7 +53,7 @@ def decide_endpoint(wanted: Body, children: Manifests, seen: Seen, joins: Mappin
     return ids.with_id_recorded(state, live)
 
 
-def check_in_place(wanted: Body, live: Child, children: Manifests, seen: Seen) -> ChildState | None:
+def check_in_place(wanted: Body, live: Child, children: Manifests, seen: Observed) -> ChildState | None:
     """Reads the endpoint from Keystone by its id, and returns None if it was not changed by hand.
 
     Otherwise it returns the wait for that import, or the change: another URL, interface, region or `enabled`.
@@ -62,7 +62,7 @@ def check_in_place(wanted: Body, live: Child, children: Manifests, seen: Seen) -
     return _check_region(probed, live, children, seen) or updates.check_before_write(probed, live, wanted, seen)
 
 
-def _check_region(probed: Probed, live: Child, children: Manifests, seen: Seen) -> ChildState | None:
+def _check_region(probed: ManagedResource, live: Child, children: Manifests, seen: Observed) -> ChildState | None:
     """Reports an endpoint that the probe has found in a region other than the plane's."""
     probe = seen.of(probed.probe)
     if probe is None or foreign_or_deleting(probe, children.marks):
@@ -88,7 +88,7 @@ def region_command(region: str, id_: str) -> str:
     return f"openstack endpoint set --region {quote(region)} {id_}"
 
 
-def could_adopt(wanted: Body, seen: Seen) -> bool:
+def could_adopt(wanted: Body, seen: Observed) -> bool:
     """True if writing `wanted` would make K-ORC search Keystone for an endpoint, and adopt a match.
 
     That is so for a new child, and for a child without an id whose URL is about to change.
@@ -101,7 +101,7 @@ def could_adopt(wanted: Body, seen: Seen) -> bool:
     return bool(korc.declared_resource(live).get("url") != wanted["spec"]["resource"]["url"])
 
 
-def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Seen) -> ChildState:
+def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Observed) -> ChildState:
     """Looks for foreign endpoints with these interfaces and URLs. The state is READY if Keystone has none."""
     if not wanted:
         return ChildState(phase=Phase.READY)
@@ -114,11 +114,11 @@ def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Seen) -> Ch
         is_empty=lambda probe: korc.pending_external(probe) or probe.status.id in own_ids,
     )
     match look_up(foreign, seen):
-        case Asking() as asking:
+        case LookupPending() as asking:
             return asking.state(Phase.PROBING)
-        case Found(probe):
+        case ResourceFound(probe):
             return _collision(probe, seen)
-        case Gone():
+        case ResourceGone():
             return ChildState(phase=Phase.READY)
 
 
@@ -130,7 +130,7 @@ def probes_of(wanted: Sequence[Body], children: Manifests) -> set[str]:
     return names | {_proof(children)["metadata"]["name"]}
 
 
-def managed_endpoints(children: Manifests, seen: Seen) -> list[Child]:
+def managed_endpoints(children: Manifests, seen: Observed) -> list[Child]:
     """Returns the order's Endpoint children, without its probes."""
     endpoints = seen.of_kind(KORC_ENDPOINT)
     return [child for child in endpoints if children.marks.own(child.metadata) and "resource" in child.spec]
@@ -140,7 +140,7 @@ def _is_elsewhere(endpoint: Child, children: Manifests) -> bool:
     return region_of(endpoint) not in ("", children.plane.region)
 
 
-def _if_reported_elsewhere(live: Child, wanted: Body, children: Manifests, seen: Seen) -> ChildState | None:
+def _if_reported_elsewhere(live: Child, wanted: Body, children: Manifests, seen: Observed) -> ChildState | None:
     """Handles an endpoint whose status has a region other than the plane's. Returns None for any other endpoint.
 
     An import checks where it is now. Once it is back in the plane's region, K-ORC is woken to update the status.
@@ -155,9 +155,9 @@ def _if_reported_elsewhere(live: Child, wanted: Body, children: Manifests, seen:
 
 def _makes_korc_write(due: Write, live: Child) -> bool:
     """True if K-ORC makes the endpoint match the spec after this write. A change of the metadata alone does not."""
-    if due.act is Act.APPLY:
+    if due.act is WriteOperation.APPLY:
         return not includes(live.spec, due.body["spec"])
-    return due.act is Act.UNLATCH
+    return due.act is WriteOperation.UNLATCH
 
 
 def _import(endpoint: Body, suffix: str, children: Manifests) -> Body:
@@ -173,17 +173,17 @@ def _proof(children: Manifests) -> Body:
     return lookup.proof_for(name, KORC_ENDPOINT, children.marks, children.plane, children.plane.cred_ref)
 
 
-def _probed(wanted: Body, children: Manifests) -> Probed:
-    wording = Wording(
+def _probed(wanted: Body, children: Manifests) -> ManagedResource:
+    wording = MessageParts(
         named=f"the {wanted['spec']['resource']['interface']} endpoint",
         where="the catalog",
         recreate="Remove the endpoint from the order, wait until the order is Ready, and add the endpoint again.",
     )
     probe = _import(wanted, lookup.PROBE, children)
-    return Probed(child=wanted, probe=probe, claim="", marks=children.marks, wording=wording)
+    return ManagedResource(child=wanted, probe=probe, claim="", marks=children.marks, wording=wording)
 
 
-def _collision(probe: Child, seen: Seen) -> ChildState:
+def _collision(probe: Child, seen: Observed) -> ChildState:
     resource = korc.import_filter(probe)
     which = f" ({probe.status.id})" if probe.status.id else ""
     message = (

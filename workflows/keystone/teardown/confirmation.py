@@ -27,9 +27,9 @@ from workflows.keystone.lookup import (
     BY_FILTER,
     PROBE,
     PROOF_AFTER,
-    Asking,
-    Found,
     Lookup,
+    LookupPending,
+    ResourceFound,
     asking,
     helper,
     importing,
@@ -50,11 +50,11 @@ from workflows.keystone.teardown.revocation import (
     imported_id,
     joined_by,
 )
-from workflows.reconcile.decision import Act, write
-from workflows.reconcile.observed import Body, Key, Seen, reference
+from workflows.reconcile.decision import WriteOperation, write
+from workflows.reconcile.observed import Body, ObjectKey, Observed, reference
 
 
-def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> ChildState:
+def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Observed) -> ChildState:
     """Confirms a revocation after the child's deletion. READY means that the resource is gone.
 
     If the resource is still found, a temporary child adopts it and is deleted, which deletes the resource.
@@ -69,28 +69,30 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Chil
         return asking(message, live_adopter, *switch).state()  # the plane's login has changed
 
     match look_up(wanted, seen):
-        case Found(live) if not korc.available(live):
+        case ResourceFound(live) if not korc.available(live):
             # Several resources match, or K-ORC has reported only the id so far.
-            repeat = (write(Act.DELETE, probe),) if is_given_up(live, seen.now) else ()
+            repeat = (write(WriteOperation.DELETE, probe),) if is_given_up(live, seen.now) else ()
             return asking(message, live, *repeat).state()
-        case Found() if live_adopter is None:
+        case ResourceFound() if live_adopter is None:
             # K-ORC has released the child and left its resource. Only a managed child can delete it, so one adopts it.
             adopting = _adopting(adopter, probe["spec"]["import"]["filter"], login)
-            return Asking(message, (write(Act.CREATE, adopting),)).state()
-        case Found():
-            return Asking(message, (write(Act.DELETE, probe),)).state()  # it is repeated once the adopter is gone
+            return LookupPending(message, (write(WriteOperation.CREATE, adopting),)).state()
+        case ResourceFound():
+            return LookupPending(
+                message, (write(WriteOperation.DELETE, probe),)
+            ).state()  # it is repeated once the adopter is gone
         case _ if live_adopter is not None:
             # K-ORC deletes the resource with the adopter only if it has reported on the adopter before.
             is_due = live_adopter.status.conditions and not live_adopter.deleting
-            deletion = (write(Act.DELETE, adopter),) if is_due else ()
+            deletion = (write(WriteOperation.DELETE, adopter),) if is_due else ()
             return asking(message, live_adopter, *deletion).state()
-        case Asking() as unfinished:
+        case LookupPending() as unfinished:
             return unfinished.state()
         case _:
             return ChildState(phase=Phase.READY)
 
 
-def _lookup_of(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Lookup:
+def _lookup_of(revocation: Revocation, plane: ControlPlane, seen: Observed) -> Lookup:
     """Returns the lookup for the revoked resource, which its last probe imports."""
     login = plane.managed_cred_ref
     filter_ = revocation.filter
@@ -118,7 +120,7 @@ def _lookup_of(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Looku
     )
 
 
-def _project_import(revocation: Revocation, login: Body, seen: Seen) -> dict[str, Any] | None:
+def _project_import(revocation: Revocation, login: Body, seen: Observed) -> dict[str, Any] | None:
     """Returns the import of a role's project, if the probe cannot use the project's own object. Otherwise None."""
     marks = revocation.marks
     namespace = revocation.probe.metadata.namespace
@@ -141,7 +143,7 @@ def _project_import(revocation: Revocation, login: Body, seen: Seen) -> dict[str
     return importing(body, login, {"id": id_}) if id_ else None
 
 
-def substitutes(revocation: Revocation, login: Body, seen: Seen) -> dict[str, dict[str, Any]]:
+def substitutes(revocation: Revocation, login: Body, seen: Observed) -> dict[str, dict[str, Any]]:
     """Returns an import by id for the role or the group whose own import is gone, by the field of the filter."""
     meta = revocation.probe.metadata
     ids = {"roleRef": imported_id(revocation.probe), "groupRef": meta.annotations.get(OF_GROUP, "")}
@@ -161,7 +163,7 @@ def substitutes(revocation: Revocation, login: Body, seen: Seen) -> dict[str, di
     return imports
 
 
-def _found_nothing(probe: Child, seen: Seen, *, knows_project: bool) -> bool:
+def _found_nothing(probe: Child, seen: Observed, *, knows_project: bool) -> bool:
     """True if the probe shows that the access has ended.
 
     Either it has found nothing, or it cannot run because the role, user, group or project that it names is gone.
@@ -178,7 +180,7 @@ def _found_nothing(probe: Child, seen: Seen, *, knows_project: bool) -> bool:
     return any(live is not None and cannot_resolve(live, seen) for live in joined)
 
 
-def cannot_resolve(child: Child, seen: Seen) -> bool:
+def cannot_resolve(child: Child, seen: Observed) -> bool:
     """True if K-ORC does not find the child's resource, or has given the child up."""
     return _will_not_resolve(child) or _lacks_domain(child, seen)
 
@@ -188,11 +190,11 @@ def _will_not_resolve(child: Child) -> bool:
     return has_failed or korc.pending_external(child)
 
 
-def _lacks_domain(child: Child, seen: Seen) -> bool:
+def _lacks_domain(child: Child, seen: Observed) -> bool:
     """True for the import of a group that cannot resolve, because its domain is missing."""
     if child.kind != KORC_KEYSTONE_GROUP or child.status.id or imported_id(child):
         return False
-    domain = seen.children.get(Key(KORC_DOMAIN, child.metadata.namespace, domain_of(child)))
+    domain = seen.children.get(ObjectKey(KORC_DOMAIN, child.metadata.namespace, domain_of(child)))
     return domain is None or _will_not_resolve(domain)
 
 

@@ -10,11 +10,11 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from workflows.api.kinds import KORC_GROUP
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.declaration.steps import Stage
-from workflows.reconcile.decision import Act, write
-from workflows.reconcile.observed import Body, Seen, mention
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.decision import WriteOperation, write
+from workflows.reconcile.observed import Body, Observed, mention
+from workflows.reconcile.ownership import OwnershipMarks
 from workflows.reconcile.times import rfc3339
 from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict
 
@@ -25,7 +25,9 @@ AWAIT_CONSUMERS = Stage("wait for the K-ORC objects that log in with the deliver
 """The first stage in the teardown of every kind that delivers a Keystone login."""
 
 
-def decide_consumers(type_: str, secret: Body, marks: Marks, deleted: datetime, seen: Seen) -> Removing:
+def decide_consumers(
+    type_: str, secret: Body, marks: OwnershipMarks, deleted: datetime, seen: Observed
+) -> RemovalDecision:
     """Deletes the delivered Secret, and delays the teardown for up to ten minutes while K-ORC still uses it.
 
     type_    the condition to report on
@@ -34,10 +36,10 @@ def decide_consumers(type_: str, secret: Body, marks: Marks, deleted: datetime, 
     live = seen.of(secret)
     until = deleted + PATIENCE
     if live is None or not marks.own(live.metadata) or until <= seen.now:
-        return Removing()
+        return RemovalDecision()
     finalizers = [name for name in live.metadata.finalizers if name.startswith(f"{KORC_GROUP}/")]
     if not finalizers:
-        return Removing()
+        return RemovalDecision()
     message = (
         f"Deletion waits: K-ORC objects still authenticate with {mention(secret)} (finalizers:"
         f" {', '.join(sorted(finalizers))}). Delete those objects now, because the credential will be revoked at"
@@ -46,5 +48,5 @@ def decide_consumers(type_: str, secret: Body, marks: Marks, deleted: datetime, 
     verdict = Verdict(
         type=type_, status=False, reason=SECRET_IN_USE, message=message, requeue_after=FROZEN_SECONDS, until=until
     )
-    deletion = () if live.deleting else (write(Act.DELETE, secret),)
-    return Removing(writes=deletion, held=(verdict,))
+    deletion = () if live.deleting else (write(WriteOperation.DELETE, secret),)
+    return RemovalDecision(writes=deletion, held=(verdict,))

@@ -44,9 +44,9 @@ from workflows.keystone.lookup import (
 )
 from workflows.keystone.provision import adoption
 from workflows.keystone.teardown.users_login import login_is_unusable
-from workflows.reconcile.decision import Act, Write, annotate
-from workflows.reconcile.observed import Body, Seen, reference, reference_to
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.decision import Write, WriteOperation, annotate
+from workflows.reconcile.observed import Body, Observed, reference, reference_to
+from workflows.reconcile.ownership import OwnershipMarks
 from workflows.reconcile.times import parsed, rfc3339
 
 REVOKES = "c5c3.io/revokes"
@@ -70,7 +70,7 @@ _SINCE = "c5c3.io/revoking-since"
 """Annotation of a credential: when its revocation began."""
 
 
-class Revocable(NamedTuple):
+class RevocationProbe(NamedTuple):
     """Describes the probe that records the revocation of a role assignment, or of an application credential.
 
     probe_kind  the kind of the probe that records the revocation
@@ -84,10 +84,10 @@ class Revocable(NamedTuple):
 
 
 PROBED = {
-    KORC_ROLE_ASSIGNMENT: Revocable(
+    KORC_ROLE_ASSIGNMENT: RevocationProbe(
         KORC_ROLE, "roleID", "revoking requires Keystone, so the role stays granted until Keystone responds"
     ),
-    KORC_APPLICATION_CREDENTIAL: Revocable(
+    KORC_APPLICATION_CREDENTIAL: RevocationProbe(
         KORC_PROJECT, "projectID", "revoking requires Keystone, so the credential stays valid until Keystone responds"
     ),
 }
@@ -101,7 +101,9 @@ def record_of(kind: Kind) -> tuple[Kind, str]:
     return PROBED[kind].probe_kind, REVOKES
 
 
-def decide_revocation(child: Child, proved: ChildState, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
+def decide_revocation(
+    child: Child, proved: ChildState, marks: OwnershipMarks, plane: ControlPlane, seen: Observed
+) -> ChildState:
     """Prepares the deletion of a role assignment or credential (stage 1 above). Returns READY once it may be deleted.
 
     By then a probe records how to find the resource, and Keystone has answered the login that will delete it.
@@ -126,7 +128,7 @@ def decide_revocation(child: Child, proved: ChildState, marks: Marks, plane: Con
 
 
 def _prove_users_login(
-    credential: Child, probe: Body, proved: ChildState, marks: Marks, plane: ControlPlane, seen: Seen
+    credential: Child, probe: Body, proved: ChildState, marks: OwnershipMarks, plane: ControlPlane, seen: Observed
 ) -> ChildState:
     """Returns READY once Keystone has answered the user's own login, with which K-ORC will delete the credential.
 
@@ -140,7 +142,7 @@ def _prove_users_login(
 
     if live_probe is not None and not state.ready and login_is_unusable(live_probe):
         return replace(state, writes=switch_login(credential, plane.managed_cred_ref))
-    if live_probe is not None and korc.read_probe(live_probe) is korc.Probe.ABSENT:
+    if live_probe is not None and korc.read_probe(live_probe) is korc.ImportResult.ABSENT:
         # Keystone answers 404 to a token for a deleted project. The admin's proof rules out a gateway.
         if proved.ready:
             return replace(state, writes=switch_login(credential, plane.managed_cred_ref))
@@ -154,7 +156,7 @@ def _with_start_recorded(state: ChildState, credential: Child, probe: Child | No
     That time is the start of the revocation, which the order reports if it takes long.
     """
     started_at = probe.metadata.creation_timestamp if probe else None
-    is_replaced = any(due.act is Act.DELETE for due in state.writes)
+    is_replaced = any(due.act is WriteOperation.DELETE for due in state.writes)
     if not is_replaced or started_at is None or _SINCE in credential.metadata.annotations:
         return state
     recording = annotate(reference_to(credential), _SINCE, rfc3339(started_at))
@@ -176,7 +178,7 @@ def searching_on(assignment: Child, project_id: str) -> tuple[Write, ...]:
     return (annotate(reference_to(assignment), ON_PROJECT, project_id),)
 
 
-def projects_of_other_orders(marks: Marks, seen: Seen) -> list[Body]:
+def projects_of_other_orders(marks: OwnershipMarks, seen: Observed) -> list[Body]:
     """Returns the Projects of other orders on which this order has a role. A revocation checks that they are usable."""
     projects: list[Body] = []
     for assignment in seen.of_kind(KORC_ROLE_ASSIGNMENT):
@@ -186,7 +188,7 @@ def projects_of_other_orders(marks: Marks, seen: Seen) -> list[Body]:
     return projects
 
 
-def _recording_probe(child: Child, marks: Marks, seen: Seen) -> dict[str, Any]:
+def _recording_probe(child: Child, marks: OwnershipMarks, seen: Observed) -> dict[str, Any]:
     """Returns the manifest of the probe that records how to find the child's resource. The caller adds a login."""
     revocable = PROBED[child.kind]
     probe = helper(revocable.probe_kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
@@ -236,7 +238,7 @@ class Revocation:
 
     kind: Kind
     probe: Child
-    marks: Marks
+    marks: OwnershipMarks
 
     @property
     def name(self) -> str:
@@ -272,7 +274,7 @@ def joined_by(names: Body, namespace: str) -> list[Body]:
     return [reference(kind, namespace, names[field]) for field, kind in kinds.items() if field in names]
 
 
-def revocations(marks: Marks, seen: Seen) -> list[Revocation]:
+def revocations(marks: OwnershipMarks, seen: Observed) -> list[Revocation]:
     """Returns the order's revocations that have begun and are not finished."""
     begun = []
     for kind, revocable in PROBED.items():

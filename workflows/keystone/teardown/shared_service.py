@@ -15,11 +15,11 @@ from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup
 from workflows.keystone.child import detach_without_login
-from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
+from workflows.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 from workflows.keystone.provision import adoption
-from workflows.reconcile.decision import Act, patch, write
-from workflows.reconcile.observed import Seen, reference_to
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.decision import WriteOperation, patch, write
+from workflows.reconcile.observed import Observed, reference_to
+from workflows.reconcile.ownership import OwnershipMarks
 
 _MESSAGE = "the service may have endpoints that others have added, so it cannot be deleted until Keystone responds"
 
@@ -38,7 +38,7 @@ def probes_of(service: Child) -> set[str]:
     return {service.metadata.name + lookup.BY_FILTER, service.metadata.name + lookup.PROOF_AFTER}
 
 
-def decide_unshared(service: Child, marks: Marks, plane: ControlPlane | None, seen: Seen) -> ChildState:
+def decide_unshared(service: Child, marks: OwnershipMarks, plane: ControlPlane | None, seen: Observed) -> ChildState:
     """Returns READY if the Service may be deleted, because Keystone has shown that it has no endpoint left.
 
     If it has one that others have added, or that cannot be checked, the state's write detaches the Service instead.
@@ -53,18 +53,18 @@ def decide_unshared(service: Child, marks: Marks, plane: ControlPlane | None, se
     for child in seen.children.values():
         if (child.spec.get("resource") or {}).get("serviceRef") == name:
             # A restore has brought the endpoint back if a probe exists. That probe could find it as a foreign one.
-            outdated = (write(Act.DELETE, probe),) if live is not None and not live.deleting else ()
-            return Asking(f"Endpoint {child.metadata.name} must be deleted first", outdated).state()
+            outdated = (write(WriteOperation.DELETE, probe),) if live is not None and not live.deleting else ()
+            return LookupPending(f"Endpoint {child.metadata.name} must be deleted first", outdated).state()
     if not korc.available(service) and korc.idle(service):
         return _detached(service, "K-ORC cannot search for its endpoints")
 
     proof = lookup.proof_for(name + lookup.PROOF_AFTER, KORC_SERVICE, marks, plane, login)
     match look_up(Lookup(probes=[probe], proof=proof, marks=marks, message=_MESSAGE), seen):
-        case Asking() as asking:
+        case LookupPending() as asking:
             return asking.state()
-        case Found():
+        case ResourceFound():
             return _detached(service, "it has endpoints that the order did not create")
-        case Gone():
+        case ResourceGone():
             return ChildState(phase=Phase.READY)
 
 
@@ -77,7 +77,7 @@ def _without_plane(service: Child) -> ChildState:
     detached = _detached(service, "its endpoints cannot be checked without the ControlPlane")
     body = reference_to(service)
     login = patch(body, {"spec": {"cloudCredentialsRef": service.spec["cloudCredentialsRef"]}})
-    return replace(detached, writes=(*detached.writes, write(Act.DELETE, body), login))
+    return replace(detached, writes=(*detached.writes, write(WriteOperation.DELETE, body), login))
 
 
 def _detached(service: Child, cause: str) -> ChildState:

@@ -27,8 +27,8 @@ from workflows.keystone.lookup import (
     PROBE,
 )
 from workflows.reconcile.decision import Write, annotate, patch
-from workflows.reconcile.observed import Key, Seen, reference_to
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.observed import ObjectKey, Observed, reference_to
+from workflows.reconcile.ownership import OwnershipMarks
 
 LOGIN = korc.USERS_LOGIN
 """The Secret with the user's password login. Keystone lets only the user create the user's credentials."""
@@ -38,7 +38,7 @@ _RETURNED = "c5c3.io/returned-to-login"
 """Annotation of a credential: the version of the user's login that was tried after the admin's refusal."""
 
 
-def login_to_delete(credential: Child, marks: Marks, plane: ControlPlane, seen: Seen) -> tuple[Write, ...]:
+def login_to_delete(credential: Child, marks: OwnershipMarks, plane: ControlPlane, seen: Observed) -> tuple[Write, ...]:
     """Gives a credential that is being deleted the login that can finish the deletion."""
     users_login = {"secretName": marks.prefix + LOGIN, "cloudName": plane.cloud_name}
     if korc.has_users_login(credential):
@@ -61,9 +61,9 @@ def _user_can_delete(credential: Child) -> bool:
     return bool(credential.status.id) or _RETURNED in credential.metadata.annotations
 
 
-def _version_of_users_login(credential: Child, marks: Marks, seen: Seen) -> str | None:
+def _version_of_users_login(credential: Child, marks: OwnershipMarks, seen: Observed) -> str | None:
     """Returns the resourceVersion of the Secret with the user's login, or None if that Secret has no login now."""
-    secret = seen.children.get(Key(SECRET, credential.metadata.namespace, marks.prefix + LOGIN))
+    secret = seen.children.get(ObjectKey(SECRET, credential.metadata.namespace, marks.prefix + LOGIN))
     if secret is None or secret.deleting or korc.CLOUDS_YAML not in secret.data:
         return None
     return secret.metadata.resource_version

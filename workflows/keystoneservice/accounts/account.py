@@ -13,13 +13,13 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_USER, SECRET
 from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.api.rotation import CredentialStatus
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.children.state import ChildState, Phase, applies, blocking, writes_of
 from workflows.keystone import korc, recreate
 from workflows.keystone.child import blocked, decide_import, reasons_by_phase
 from workflows.keystone.provision import adoption, probing, provisioning
 from workflows.keystone.teardown.users_login import LOGIN
-from workflows.keystoneservice import identity, manifests, reasons, unserved
+from workflows.keystoneservice import identity, manifests, reasons, unsupported
 from workflows.keystoneservice.accounts import rotation
 from workflows.keystoneservice.accounts.password import WantedPassword, wanted_password
 from workflows.keystoneservice.accounts.roles import decide_roles
@@ -28,10 +28,10 @@ from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import login, passwords
 from workflows.logins.schedule import RotationCause
-from workflows.reconcile import unknown
-from workflows.reconcile.decision import Act, Decision, Write
+from workflows.reconcile import unmanaged_children
+from workflows.reconcile.decision import Decision, Write, WriteOperation
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.observed import Body, Key, Seen, mention
+from workflows.reconcile.observed import Body, ObjectKey, Observed, mention
 from workflows.reconcile.times import rfc3339
 from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, not_ready
 
@@ -98,8 +98,8 @@ def decide_account(
     order: ServiceOrder,
     account: Account | None,
     status: AccountStatus,
-    seen: Seen,
-    sweep: Removing,
+    seen: Observed,
+    sweep: RemovalDecision,
     former: str = "",
     *,
     unwritable: str = "",
@@ -112,8 +112,8 @@ def decide_account(
     unwritable  why a dry run could not write the next password to a Secret, or empty
     """
     if account is None:
-        remark = unknown.describe(_unknown_children(order, seen))
-        return unknown.with_remarks(ACCOUNT_CONDITION.when_undeclared(sweep), remark)
+        remark = unmanaged_children.describe(_unknown_children(order, seen))
+        return unmanaged_children.with_remarks(ACCOUNT_CONDITION.when_undeclared(sweep), remark)
     if former:
         without_ids = AccountStatus(secret_name=delivery.consumer_name(order.ref))
         return ACCOUNT_CONDITION.while_replacing(sweep, former, without_ids.serialized())
@@ -140,7 +140,7 @@ def decide_account(
     )
 
 
-def _with_domain_in_use(order: ServiceOrder, account: Account, seen: Seen) -> ServiceOrder:
+def _with_domain_in_use(order: ServiceOrder, account: Account, seen: Observed) -> ServiceOrder:
     """Returns `order`, changed so that its manifests keep the K-ORC Domain that the existing User or Project refers to.
 
     K-ORC never changes a reference, but the manifests would name another Domain if the plane's admin domain is renamed.
@@ -151,7 +151,9 @@ def _with_domain_in_use(order: ServiceOrder, account: Account, seen: Seen) -> Se
     return replace(order, domain_in_use=in_use)
 
 
-def _states(order: ServiceOrder, account: Account, password: WantedPassword, domain: ChildState, seen: Seen) -> _States:
+def _states(
+    order: ServiceOrder, account: Account, password: WantedPassword, domain: ChildState, seen: Observed
+) -> _States:
     """Decides on each child, and holds back the writes that have to wait for another child."""
     project_manifest = manifests.project(order, account)
     project = _created_after(domain, _decide_project(order, account, project_manifest, seen), project_manifest, seen)
@@ -179,7 +181,7 @@ def _states(order: ServiceOrder, account: Account, password: WantedPassword, dom
 
 
 def _is_claiming(state: ChildState) -> bool:
-    return any(write.act is Act.CLAIM for write in state.writes)
+    return any(write.act is WriteOperation.CLAIM for write in state.writes)
 
 
 def _is_settled(state: ChildState) -> bool:
@@ -187,7 +189,7 @@ def _is_settled(state: ChildState) -> bool:
     return state.phase not in _MAYBE_FOREIGN and not _is_claiming(state)
 
 
-def _created_after(dependency: ChildState, state: ChildState, manifest: Body, seen: Seen) -> ChildState:
+def _created_after(dependency: ChildState, state: ChildState, manifest: Body, seen: Observed) -> ChildState:
     """Delays the creation of a child until the child that it refers to is Available.
 
     K-ORC would wait by itself, but could then create the resource just as a removal detaches the child as never
@@ -199,20 +201,20 @@ def _created_after(dependency: ChildState, state: ChildState, manifest: Body, se
     return replace(state, writes=(), message=message, child=dependency.child)
 
 
-def _decide_domain(order: ServiceOrder, account: Account, seen: Seen) -> ChildState:
+def _decide_domain(order: ServiceOrder, account: Account, seen: Observed) -> ChildState:
     own_import = manifests.domain(order, account)
     return decide_import(own_import, order.marks, seen) if own_import else _READY
 
 
-def _decide_project(order: ServiceOrder, account: Account, manifest: Body, seen: Seen) -> ChildState:
+def _decide_project(order: ServiceOrder, account: Account, manifest: Body, seen: Observed) -> ChildState:
     if not account.project.create:
         return decide_import(manifest, order.marks, seen)
-    probed = probing.Probed(
+    probed = probing.ManagedResource(
         child=manifest,
         probe=manifests.project_probe(order, account),
         claim=manifests.project_claim(order, account),
         marks=order.marks,
-        wording=probing.Wording(
+        wording=probing.MessageParts(
             named=f"project {account.project.name!r}",
             where=f"domain {account.effective_domain(order.plane)!r}",
             remedy=(
@@ -238,7 +240,7 @@ def _collision_remedy(user_name: str) -> str:
     )
 
 
-def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword, seen: Seen) -> ChildState:
+def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword, seen: Observed) -> ChildState:
     name = account.effective_user(order.ref.name)
     domain = account.effective_domain(order.plane)
 
@@ -248,12 +250,12 @@ def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword
         other_domain = _domain_name(order, str(other_resource.get("domainRef")), seen)
         return keystone_name_key(other_domain) == keystone_name_key(domain)
 
-    probed = probing.Probed(
+    probed = probing.ManagedResource(
         child=manifests.user(order, account, password.generation, password.annotation),
         probe=manifests.user_probe(order, account),
         claim=manifests.user_claim(order, account),
         marks=order.marks,
-        wording=probing.Wording(
+        wording=probing.MessageParts(
             named=f"user {name!r}",
             where=f"domain {domain!r}",
             remedy=_collision_remedy(name),
@@ -267,18 +269,18 @@ def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword
     return provisioning.decide_probed(order.ref, probed, seen)
 
 
-def _domain_name(order: ServiceOrder, handle: str, seen: Seen) -> str:
+def _domain_name(order: ServiceOrder, handle: str, seen: Observed) -> str:
     """Returns the name in Keystone of the K-ORC Domain `handle`. Empty if that object was not read."""
     if handle == order.plane.domain_handle:
         return order.plane.admin_domain
-    domain = seen.children.get(Key(KORC_DOMAIN, order.plane.namespace, handle))
+    domain = seen.children.get(ObjectKey(KORC_DOMAIN, order.plane.namespace, handle))
     if domain is None:
         return ""
     return str(identity.resource_of(domain.spec).get("name") or "")
 
 
 def _writes(
-    order: ServiceOrder, states: _States, password: WantedPassword, sweep: Removing, seen: Seen
+    order: ServiceOrder, states: _States, password: WantedPassword, sweep: RemovalDecision, seen: Observed
 ) -> tuple[Write, ...]:
     children = order.children
     writes: tuple[Write, ...] = ()
@@ -344,11 +346,11 @@ def _provisioned(order: ServiceOrder, account: Account, obstacle: str) -> Decisi
     return Decision(verdict=verdict)
 
 
-def _unknown_children(order: ServiceOrder, seen: Seen) -> tuple[str, ...]:
-    return unknown.mentions(unserved.children(order.marks, seen))
+def _unknown_children(order: ServiceOrder, seen: Observed) -> tuple[str, ...]:
+    return unmanaged_children.mentions(unsupported.children(order.marks, seen))
 
 
-def _generation_to_report(order: ServiceOrder, password: WantedPassword, user: ChildState, seen: Seen) -> int:
+def _generation_to_report(order: ServiceOrder, password: WantedPassword, user: ChildState, seen: Observed) -> int:
     """Returns the value for `status.account.passwordGeneration`."""
     if password.cause is RotationCause.SCHEDULED and not applies(user):
         # Once the status has the next generation, the rotation is no longer due. So the User has to get it first.
@@ -358,7 +360,9 @@ def _generation_to_report(order: ServiceOrder, password: WantedPassword, user: C
     return password.generation
 
 
-def _status(order: ServiceOrder, account: Account, generation: int, old: AccountStatus, seen: Seen) -> dict[str, Any]:
+def _status(
+    order: ServiceOrder, account: Account, generation: int, old: AccountStatus, seen: Observed
+) -> dict[str, Any]:
     """Builds the next `status.account` from the children and the `old` one."""
     user = order.children.own(KORC_USER, "user", seen)
     project = order.children.own(KORC_PROJECT, "project", seen)
@@ -386,7 +390,7 @@ def _password_expiry(user: Child | None) -> str | None:
     return rfc3339(expiry) if expiry else None
 
 
-def _last_rotation(order: ServiceOrder, generation: int, old: AccountStatus, seen: Seen) -> str | None:
+def _last_rotation(order: ServiceOrder, generation: int, old: AccountStatus, seen: Observed) -> str | None:
     if generation <= 1 or generation == old.password_generation:
         return old.last_password_rotation
     # With the Secret's creation time, every attempt of the step reports the same time.
@@ -395,7 +399,7 @@ def _last_rotation(order: ServiceOrder, generation: int, old: AccountStatus, see
     return rfc3339(created_at or seen.now)
 
 
-def _credential_status(order: ServiceOrder, old: AccountStatus, seen: Seen) -> CredentialStatus | None:
+def _credential_status(order: ServiceOrder, old: AccountStatus, seen: Observed) -> CredentialStatus | None:
     """Returns the value for `status.account.applicationCredential`: the old one, an empty one, or None.
 
     The step that removes leftover credentials runs only while this field exists. So an empty value replaces a lost one.

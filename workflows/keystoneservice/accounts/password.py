@@ -23,7 +23,7 @@ from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import passwords
 from workflows.logins.schedule import RotationCause, is_revoked, rotation_cause
 from workflows.reconcile.decision import Decision, Write, annotate
-from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.observed import Body, Observed, mention
 from workflows.reconcile.verdict import not_ready
 
 _RETRY_SECONDS = 5
@@ -51,7 +51,13 @@ class WantedPassword:
 
 
 def wanted_password(
-    order: ServiceOrder, account: Account, status: AccountStatus, seen: Seen, *, sweeping: bool, unwritable: str = ""
+    order: ServiceOrder,
+    account: Account,
+    status: AccountStatus,
+    seen: Observed,
+    *,
+    sweeping: bool,
+    unwritable: str = "",
 ) -> WantedPassword:
     """Returns the User's current generation, or the next one if it is needed and could be delivered.
 
@@ -110,13 +116,13 @@ def preflight_objects(order: ServiceOrder, generation: int) -> tuple[Body, ...]:
     )
 
 
-def fetch_has_failed(order: ServiceOrder, seen: Seen) -> bool:
+def fetch_has_failed(order: ServiceOrder, seen: Observed) -> bool:
     """True if the ExternalSecret was read and is not Ready."""
     external = seen.of(delivery.external_reference(order.ref))
     return external is not None and not is_true(external.status.conditions, "Ready")
 
 
-def _is_worth_keeping(order: ServiceOrder, user: Child, seen: Seen) -> bool:
+def _is_worth_keeping(order: ServiceOrder, user: Child, seen: Observed) -> bool:
     """False if the current password is lost, expired or not to be trusted, so that waiting would protect nothing."""
     current = seen.of(delivery.password_secret(order, passwords.generation_of(user)))
     if current is None or passwords.has_expired(user, seen.now):
@@ -124,7 +130,7 @@ def _is_worth_keeping(order: ServiceOrder, user: Child, seen: Seen) -> bool:
     return not passwords.is_unusable(order.children, user, delivery.consumer(order.ref), seen)
 
 
-def _decide_preflight(order: ServiceOrder, user: Child, seen: Seen) -> Decision | None:
+def _decide_preflight(order: ServiceOrder, user: Child, seen: Observed) -> Decision | None:
     """Makes External Secrets fetch the current password once more, and returns the False condition until it has.
 
     It returns None once that fetch has succeeded, or if clients have no working password to lose.
@@ -155,7 +161,7 @@ def _decide_preflight(order: ServiceOrder, user: Child, seen: Seen) -> Decision 
     return None
 
 
-def _push_again(order: ServiceOrder, seen: Seen) -> tuple[Write, ...]:
+def _push_again(order: ServiceOrder, seen: Observed) -> tuple[Write, ...]:
     """Makes External Secrets repeat the push, because a fetch also fails if OpenBao has lost its copy."""
     push = delivery.push_reference(order.ref)
     pushed = seen.of(push)

@@ -6,21 +6,21 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ROLE, KORC_ROLE_ASSIGNMENT
 from workflows.api.orders.keystoneservice import Account
 from workflows.children.state import ChildState, Phase
-from workflows.keystone.binding import UNSERVED, decide_binding
 from workflows.keystone.child import decide_child
 from workflows.keystone.ids import with_grant_recorded
+from workflows.keystone.role_assignment import UNSERVED, decide_binding
 from workflows.keystone.teardown.revocation import revocations
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.identity import resource_of
 from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.keystoneservice.unserved import could_make
-from workflows.reconcile.decision import Act, write
+from workflows.keystoneservice.unsupported import could_make
+from workflows.reconcile.decision import WriteOperation, write
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.observed import Body, Key, Seen
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.observed import Body, ObjectKey, Observed
+from workflows.reconcile.ownership import OwnershipMarks
 
 
-def decide_roles(order: ServiceOrder, account: Account, seen: Seen) -> list[ChildState]:
+def decide_roles(order: ServiceOrder, account: Account, seen: Observed) -> list[ChildState]:
     """Returns the states of each role's import and assignment."""
     if account.roles and KORC_ROLE_ASSIGNMENT in seen.unserved:
         message = f"{', '.join(map(repr, account.roles))} {UNSERVED}, or declare no roles."
@@ -41,7 +41,7 @@ def decide_roles(order: ServiceOrder, account: Account, seen: Seen) -> list[Chil
     return states
 
 
-def _wait_for_revocations(assignment: Body, marks: Marks, seen: Seen) -> ChildState | None:
+def _wait_for_revocations(assignment: Body, marks: OwnershipMarks, seen: Observed) -> ChildState | None:
     """Delays a new assignment while another is being revoked, because that revocation could find and revoke it too."""
     if seen.of(assignment) is not None:
         return None
@@ -52,7 +52,7 @@ def _wait_for_revocations(assignment: Body, marks: Marks, seen: Seen) -> ChildSt
     return None
 
 
-def _wait_for_other_spelling(role: str, assignment: Body, marks: Marks, seen: Seen) -> ChildState | None:
+def _wait_for_other_spelling(role: str, assignment: Body, marks: OwnershipMarks, seen: Observed) -> ChildState | None:
     """Waits until an assignment of the same role in a former spelling is gone, such as `Member` for `member`.
 
     K-ORC revokes the role when that assignment is deleted, even if another assignment grants it.
@@ -71,15 +71,15 @@ def _wait_for_other_spelling(role: str, assignment: Body, marks: Marks, seen: Se
             " and must be revoked first."
         )
         # If the new assignment exists already, it would lose its role unnoticed. It is made again afterwards.
-        writes = (write(Act.DELETE, assignment),) if seen.of(assignment) else ()
+        writes = (write(WriteOperation.DELETE, assignment),) if seen.of(assignment) else ()
         return ChildState(phase=Phase.WAITING, message=message, writes=writes, child=other)
     return None
 
 
-def _role_of(assignment: Child, namespace: str, seen: Seen) -> str:
+def _role_of(assignment: Child, namespace: str, seen: Observed) -> str:
     """Returns the name of the role that a RoleAssignment binds. Empty if its Role import is missing."""
     role_ref = resource_of(assignment.spec).get("roleRef")
-    role_import = seen.children.get(Key(KORC_ROLE, namespace, str(role_ref)))
+    role_import = seen.children.get(ObjectKey(KORC_ROLE, namespace, str(role_ref)))
     if role_import is None:
         return ""
     return str(resource_of(role_import.spec).get("name") or "")

@@ -22,13 +22,13 @@ from workflows.keystoneservice import manifests, reasons
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import passwords, schedule
-from workflows.logins.condition import Reporting
-from workflows.logins.generations import Series
+from workflows.logins.condition import ConditionReasons
+from workflows.logins.generations import CredentialTerms
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.times import parsed, share
 
-REPORTING = Reporting(
+REPORTING = ConditionReasons(
     reasons.ACCOUNT_READY,
     {
         Phase.REFUSED: reasons.ACCOUNT_ERROR,
@@ -77,11 +77,11 @@ def has_credentials(inputs: StepInput) -> bool:
     return _declares_credentials(inputs.order.spec) or "applicationCredential" in reported
 
 
-def series(order: ServiceOrder, account: Account, status: AccountStatus) -> Series:
+def series(order: ServiceOrder, account: Account, status: AccountStatus) -> CredentialTerms:
     """Describes the application credentials that the account is to have."""
     # Keystone fixes a credential's roles at its creation. They are part of the scope, so other roles replace it.
     roles = sorted(map(keystone_name_key, manifests.roles(account)))
-    return Series(
+    return CredentialTerms(
         children=order.children,
         title=f"{order.ref.kind} {order.ref.key}",
         order_id=order.ref.workflow_id,

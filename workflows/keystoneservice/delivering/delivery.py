@@ -19,7 +19,7 @@ from workflows.keystoneservice.manifests import Body, ServiceOrder, labels, meta
 from workflows.logins import clouds, formats, passwords
 from workflows.logins.clouds import Cloud
 from workflows.reconcile.inherited import is_own_key
-from workflows.reconcile.observed import Seen, reference
+from workflows.reconcile.observed import Observed, reference
 from workflows.reconcile.order import OrderRef
 
 _PASSWORD_KEYS = ("password", clouds.DOCUMENT)
@@ -138,7 +138,7 @@ def external_secret(order: ServiceOrder, content: str, synced: str, keys: Sequen
     return {"kind": EXTERNAL_SECRET, "metadata": meta, "spec": spec}
 
 
-def fetched_secret(order: ServiceOrder, seen: Seen) -> Body:
+def fetched_secret(order: ServiceOrder, seen: Observed) -> Body:
     """Predicts the metadata that External Secrets writes to the consumer Secret, for a dry run.
 
     If that Secret exists, the result is a merge patch, in which None removes a key.

@@ -20,9 +20,9 @@ from workflows.keystoneservice import legacy, reasons
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import formats
-from workflows.reconcile.decision import Act, Decision, Write, annotate, write
-from workflows.reconcile.inherited import Inherited, is_own_key, outdated
-from workflows.reconcile.observed import Body, Seen, mention, reference_to
+from workflows.reconcile.decision import Decision, Write, WriteOperation, annotate, write
+from workflows.reconcile.inherited import InheritedMetadata, is_own_key, outdated
+from workflows.reconcile.observed import Body, Observed, mention, reference_to
 from workflows.reconcile.ownership import describe_foreign_child, includes
 from workflows.reconcile.verdict import Verdict, not_ready
 
@@ -52,7 +52,7 @@ class LoginContent(Model):
     fault: str = ""
 
 
-def decide_publish(order: ServiceOrder, generation: int, content: LoginContent | None, seen: Seen) -> Decision:
+def decide_publish(order: ServiceOrder, generation: int, content: LoginContent | None, seen: Observed) -> Decision:
     """Returns the delivery's next write and its condition, which is True once the consumer Secret is up to date.
 
     content  None if the generation's password cannot be read
@@ -72,14 +72,14 @@ def decide_publish(order: ServiceOrder, generation: int, content: LoginContent |
     )
 
 
-def _check_source(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decision | None:
+def _check_source(order: ServiceOrder, content: LoginContent, seen: Observed) -> Decision | None:
     """Requests a write of the source Secret. Returns None once that contains the credential."""
     source = order.source_metadata.onto(delivery.source_secret(order))
     source_with_deferral = legacy.with_deferral_recorded(source, order, seen)
     return _write_if_different(order, source_with_deferral, seen, content.source)
 
 
-def _check_push(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decision | None:
+def _check_push(order: ServiceOrder, content: LoginContent, seen: Observed) -> Decision | None:
     """Requests a write of the PushSecret, and waits for its push. Returns None once OpenBao has the credential."""
     push = delivery.push_secret(order, content.digest)
     if (decision := _write_if_different(order, push, seen)) is not None:
@@ -92,7 +92,7 @@ def _check_push(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decis
             f"{mention(push)} is being recreated because its source Secret was temporarily"
             f" missing{ready_detail(pushed)}"
         )
-        return _wait(message, write(Act.DELETE, push, exact=True))
+        return _wait(message, write(WriteOperation.DELETE, push, exact=True))
     if not _has_pushed(pushed, seen.of(delivery.external_reference(order.ref)), content.digest):
         return _wait(f"{mention(push)} has not pushed the credential to OpenBao yet{ready_detail(pushed)}")
     return None
@@ -109,7 +109,7 @@ def _has_pushed(pushed: Child, external: Child | None, digest: str) -> bool:
     return fetched_digest in ("", digest) or version != fetched_version
 
 
-def _check_foreign_secret(order: ServiceOrder, seen: Seen) -> Decision | None:
+def _check_foreign_secret(order: ServiceOrder, seen: Observed) -> Decision | None:
     """Reports an error instead of creating the ExternalSecret if a foreign Secret has the consumer Secret's name.
 
     External Secrets would silently adopt that Secret, drop its keys, and delete it with the ExternalSecret.
@@ -123,7 +123,7 @@ def _check_foreign_secret(order: ServiceOrder, seen: Seen) -> Decision | None:
     return _error(describe_foreign_child(SECRET, order.ref.namespace, delivery.consumer_name(order.ref)))
 
 
-def is_consumer_foreign(order: ServiceOrder, seen: Seen) -> bool:
+def is_consumer_foreign(order: ServiceOrder, seen: Observed) -> bool:
     """True if a foreign Secret has the consumer Secret's name, and no ExternalSecret exists that would adopt it."""
     if seen.of(delivery.external_reference(order.ref)) is not None:
         return False
@@ -140,7 +140,7 @@ def _was_fetched_for(order: ServiceOrder, consumer: Child) -> bool:
     return any(owner.get("kind") == "ExternalSecret" and owner.get("name") == name for owner in owners)
 
 
-def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decision | None:
+def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Observed) -> Decision | None:
     """Requests a write of the ExternalSecret, and waits. Returns None once the consumer Secret is up to date."""
     pushed = seen.of(delivery.push_reference(order.ref))
     assert pushed is not None
@@ -165,7 +165,7 @@ def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Seen) -> Deci
     return _wait(message, *_push_again(pushed, external, consumer, seen.now))
 
 
-def reports_failed_fetch(order: ServiceOrder, seen: Seen) -> bool:
+def reports_failed_fetch(order: ServiceOrder, seen: Observed) -> bool:
     """True if External Secrets has tried to sync the consumer Secret, and has reported an error."""
     external = seen.of(delivery.external_reference(order.ref))
     ready = find(external.status.conditions, "Ready") if external else None
@@ -207,7 +207,7 @@ def _push_again(pushed: Child, external: Child | None, consumer: Child | None, n
     return (annotate(reference_to(pushed), delivery.PUSH_AGAIN, fetched_at),)
 
 
-def _check_explicit_metadata(order: ServiceOrder, seen: Seen) -> Decision | None:
+def _check_explicit_metadata(order: ServiceOrder, seen: Observed) -> Decision | None:
     """Waits until External Secrets has copied the labels and annotations of `spec.secret` to the consumer Secret."""
     secret = delivery.consumer(order.ref)
     consumer = seen.of(secret)
@@ -246,7 +246,7 @@ def _delivered(order: ServiceOrder, content: LoginContent, now: datetime) -> Dec
 
 
 def _write_if_different(
-    order: ServiceOrder, wanted: Body, seen: Seen, data: dict[str, str] | None = None
+    order: ServiceOrder, wanted: Body, seen: Observed, data: dict[str, str] | None = None
 ) -> Decision | None:
     """Writes the source Secret, the PushSecret or the ExternalSecret unless it matches its manifest `wanted`.
 
@@ -296,12 +296,14 @@ def _needs_only_owner_references(order: ServiceOrder, live: Child, wanted: Body)
 def _without_own_labels(wanted: Body) -> Body:
     """Returns the manifest without the two labels that name its order. Labels that are copied from the order stay."""
     copied = {key: value for key, value in wanted["metadata"]["labels"].items() if not is_own_key(key)}
-    return Inherited(labels=copied).onto({**wanted, "metadata": _without(wanted["metadata"], "labels")})
+    return InheritedMetadata(labels=copied).onto({**wanted, "metadata": _without(wanted["metadata"], "labels")})
 
 
 def _apply(manifest: Body) -> Decision:
     advice = IF_SOURCE_DENIED if manifest["kind"] == SECRET else ""
-    return _wait(f"{mention(manifest)} has not been applied yet.", write(Act.APPLY, manifest, if_denied=advice))
+    return _wait(
+        f"{mention(manifest)} has not been applied yet.", write(WriteOperation.APPLY, manifest, if_denied=advice)
+    )
 
 
 def _without(metadata: Body, field: str) -> Body:

@@ -11,12 +11,12 @@ from unittest.mock import AsyncMock
 import pytest
 
 from activities.clients.kube.clusters import Clusters
-from activities.projection.errors import Moved
+from activities.projection.errors import StepObsolete
 from activities.step.context import StepContext
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.unit.workflows.guards.objects import ORDER, inputs
 from workflows.api.kinds import KEYSTONE_PROJECT, Kind
-from workflows.reconcile.observed import Body, Key
+from workflows.reconcile.observed import Body, ObjectKey
 from workflows.registry import REGISTRY
 
 
@@ -38,7 +38,7 @@ async def put(ctx: StepContext, body: Body, **meta: Any) -> Body:
 
 
 async def get(ctx: StepContext, body: Body) -> Body | None:
-    return await ctx.management.get(*Key.of(body))
+    return await ctx.management.get(*ObjectKey.of(body))
 
 
 async def has_written(ctx: StepContext, work: Awaitable[object]) -> bool:
@@ -50,7 +50,9 @@ async def has_written(ctx: StepContext, work: Awaitable[object]) -> bool:
 async def writes_only_under_guard(ctx: StepContext, work: Callable[[StepContext], Awaitable[object]]) -> None:
     """Checks that `work` writes nothing for an obsolete step, and then lets it write."""
     before = ctx.management.version
-    with pytest.raises(Moved):
-        await work(replace(ctx, guard=SimpleNamespace(check=AsyncMock(side_effect=Moved("obsolete")), left=15.0)))
+    with pytest.raises(StepObsolete):
+        await work(
+            replace(ctx, guard=SimpleNamespace(check=AsyncMock(side_effect=StepObsolete("obsolete")), left=15.0))
+        )
     assert ctx.management.version == before
     assert await has_written(ctx, work(ctx))

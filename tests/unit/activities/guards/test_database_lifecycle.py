@@ -16,7 +16,7 @@ from activities.kinds.mariadbdatabase import checks, revocation
 from activities.kinds.mariadbdatabase.context import DatabaseContext, keystone_cluster, read_claim
 from activities.kinds.mariadbdatabase.removal import common, data
 from activities.kinds.mariadbdatabase.schema import find_schema
-from activities.kinds.mariadbdatabase.servers import Servers
+from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection import claims
 from activities.projection.errors import StepExpired
 from tests.support import clock
@@ -34,8 +34,8 @@ from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, MARIADB, MARIADB_DATA
 from workflows.api.requests import ROTATE_NOW
 from workflows.mariadbdatabase.credential import revocation_due
 from workflows.mariadbdatabase.manifests import SCHEMA_KEY, SCHEMA_LOST, checking_role_name, claim, database, mariadb
-from workflows.mariadbdatabase.removal import DATABASES, GENERATORS, Fate
-from workflows.mariadbdatabase.users import Users
+from workflows.mariadbdatabase.removal import DATABASES, GENERATORS, SchemaDisposition
+from workflows.mariadbdatabase.users import DatabaseUsers
 from workflows.registry import REGISTRY
 
 
@@ -172,12 +172,12 @@ async def test_outage_of_openbao_does_not_hide_the_loss_of_a_schema() -> None:
 
 @clock.virtual
 async def test_no_connection_is_closed_if_the_orders_users_are_unknown() -> None:
-    ctx, session, unknown = database_context(), mock.AsyncMock(), Users("", b"", "openstack")
+    ctx, session, unknown = database_context(), mock.AsyncMock(), DatabaseUsers("", b"", "openstack")
     session.run.return_value = True
     await put(ctx, {**mariadb(ctx.order), "spec": {"replicas": 2, "galera": {"enabled": True}}})
-    servers = await Servers.read(ctx)
+    servers = await ReplicatedServers.read(ctx)
     await revocation.close_and_revoke(ctx, session, unknown, servers)
-    await revocation.confirm_servers(session, unknown, servers, revocation.End.CONFIRMED)
+    await revocation.confirm_servers(session, unknown, servers, revocation.RevocationResult.CONFIRMED)
     session.revoke.assert_awaited_once()
     session.run.assert_not_awaited()
 
@@ -212,7 +212,7 @@ async def test_schema_that_was_kept_without_openbao_is_dropped_once_openbao_is_b
     openbao = SimpleNamespace(session=lambda *_: nullcontext(session))
     ctx = await common.removal_context(replace(database_context(), openbao=openbao))
     await put(ctx, mariadb(ctx.order))
-    leaving = replace(await find_schema(ctx, ctx.management, seen()), fate=Fate.DROP, key="key")
+    leaving = replace(await find_schema(ctx, ctx.management, seen()), fate=SchemaDisposition.DROP, key="key")
     for bao, drops in ((None, 0), (ctx.bao, 1), (ctx.bao, 1)):
         await data._drop(ctx, ctx.guard, bao, leaving, keeps_name=False)
         assert session.run.await_count == drops

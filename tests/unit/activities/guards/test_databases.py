@@ -14,7 +14,7 @@ import pytest
 from activities.clients.errors import OpenBaoError
 from activities.kinds.mariadbdatabase import checks, revocation, schema, unrevoked
 from activities.kinds.mariadbdatabase.context import DatabaseContext, reissuing_untrusted_certificate
-from activities.kinds.mariadbdatabase.servers import Servers
+from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection import claims
 from tests.support import clock
 from tests.unit.activities.guards.steps import context, has_written, put, with_order, writes_only_under_guard
@@ -23,8 +23,8 @@ from tests.unit.workflows.test_database import plane
 from workflows.api.kinds import LEASE, MARIADB_DATABASE, SECRET
 from workflows.api.openbao import CLIENT
 from workflows.mariadbdatabase import manifests
-from workflows.mariadbdatabase.removal import Fate
-from workflows.mariadbdatabase.users import Users
+from workflows.mariadbdatabase.removal import SchemaDisposition
+from workflows.mariadbdatabase.users import DatabaseUsers
 from workflows.reconcile.observed import reference
 
 
@@ -32,12 +32,12 @@ def database_context(**order: Any) -> DatabaseContext:
     return DatabaseContext.of(context(MARIADB_DATABASE, over=plane(), **order))
 
 
-async def drop(fate: Fate, *results: object, had_database: bool = True, **order: Any) -> Fate:
+async def drop(fate: SchemaDisposition, *results: object, had_database: bool = True, **order: Any) -> SchemaDisposition:
     """Drops the schema on a server that gives these results to the SQL scripts, and expects no further script."""
     session = SimpleNamespace(run=AsyncMock(side_effect=results))
     ctx = replace(database_context(**order), openbao=SimpleNamespace(session=lambda *_: nullcontext(session)))
     await put(ctx, manifests.mariadb(ctx.order))
-    leaving = schema.LeavingSchema(
+    leaving = schema.SchemaRemoval(
         cluster=ctx.management,
         namespace="openstack",
         mariadb="mariadb",
@@ -45,7 +45,7 @@ async def drop(fate: Fate, *results: object, had_database: bool = True, **order:
         key="key",
         had_database=had_database,
         fate=fate,
-        servers=Servers(ctx),
+        servers=ReplicatedServers(ctx),
     )
     outcome = await schema.drop_schema(ctx, ctx.bao, leaving)
     assert session.run.await_count == len(results)
@@ -58,36 +58,36 @@ def not_onboarded() -> OpenBaoError:
 
 @clock.virtual
 async def test_schema_without_the_key_is_dropped_only_if_the_order_had_it_and_asks_for_the_deletion() -> None:
-    assert await drop(Fate.DROP, False, False) is Fate.RELEASED
-    assert await drop(Fate.DROP, False, had_database=False) is Fate.RELEASED
-    assert await drop(Fate.DROP_IF_EMPTY, False, False) is Fate.RELEASED
-    assert await drop(Fate.DROP_IF_EMPTY, False, True) is Fate.KEPT
+    assert await drop(SchemaDisposition.DROP, False, False) is SchemaDisposition.RELEASED
+    assert await drop(SchemaDisposition.DROP, False, had_database=False) is SchemaDisposition.RELEASED
+    assert await drop(SchemaDisposition.DROP_IF_EMPTY, False, False) is SchemaDisposition.RELEASED
+    assert await drop(SchemaDisposition.DROP_IF_EMPTY, False, True) is SchemaDisposition.KEPT
 
 
 @clock.virtual
 async def test_locked_users_are_dropped_after_a_schema_that_was_in_use() -> None:
-    assert await drop(Fate.DROP, True, True) is Fate.RELEASED
-    assert await drop(Fate.DROP_IF_EMPTY, True, had_database=False) is Fate.RELEASED
+    assert await drop(SchemaDisposition.DROP, True, True) is SchemaDisposition.RELEASED
+    assert await drop(SchemaDisposition.DROP_IF_EMPTY, True, had_database=False) is SchemaDisposition.RELEASED
     with pytest.raises(OpenBaoError):
-        await drop(Fate.DROP, True, OpenBaoError("sealed", 503))
+        await drop(SchemaDisposition.DROP, True, OpenBaoError("sealed", 503))
 
 
 @clock.virtual
 async def test_failed_drop_is_skipped_only_if_no_schema_can_have_been_created() -> None:
-    assert await drop(Fate.DROP, not_onboarded()) is Fate.KEPT
+    assert await drop(SchemaDisposition.DROP, not_onboarded()) is SchemaDisposition.KEPT
     with pytest.raises(OpenBaoError):
-        await drop(Fate.DROP, not_onboarded(), status={"roleName": "role"})
+        await drop(SchemaDisposition.DROP, not_onboarded(), status={"roleName": "role"})
     with pytest.raises(OpenBaoError):
-        await drop(Fate.DROP, OpenBaoError("sealed", 503))
+        await drop(SchemaDisposition.DROP, OpenBaoError("sealed", 503))
 
 
 @clock.virtual
 async def test_revocation_stays_unconfirmed_only_if_openbao_permits_no_check() -> None:
-    async def confirm(error: OpenBaoError) -> revocation.End:
+    async def confirm(error: OpenBaoError) -> revocation.RevocationResult:
         session = SimpleNamespace(run=AsyncMock(side_effect=error))
-        return await revocation.confirm_end(database_context(), session, Users("shop", b"ann", "openstack"))
+        return await revocation.confirm_end(database_context(), session, DatabaseUsers("shop", b"ann", "openstack"))
 
-    assert await confirm(not_onboarded()) is revocation.End.UNCONFIRMED
+    assert await confirm(not_onboarded()) is revocation.RevocationResult.UNCONFIRMED
     with pytest.raises(OpenBaoError):
         await confirm(OpenBaoError("sealed", 503))
 
@@ -97,8 +97,11 @@ async def test_no_user_is_locked_by_a_schema_name_that_is_no_identifier() -> Non
     ctx = database_context()
     own = await revocation.own_users(ctx, "shop-%", "openstack")
     session = SimpleNamespace(run=AsyncMock(side_effect=[False, False]), revoke=AsyncMock())
-    assert await revocation.confirm_end(ctx, session, own) is revocation.End.CONFIRMED
-    assert await revocation.confirm_end(ctx, session, replace(own, delivered=b"ann")) is revocation.End.LOGINS_LEFT
+    assert await revocation.confirm_end(ctx, session, own) is revocation.RevocationResult.CONFIRMED
+    assert (
+        await revocation.confirm_end(ctx, session, replace(own, delivered=b"ann"))
+        is revocation.RevocationResult.LOGINS_LEFT
+    )
 
 
 @clock.virtual
@@ -106,14 +109,14 @@ async def test_another_orders_claim_is_not_changed() -> None:
     ctx = database_context()
     await claims.claim(ctx.management, "openstack", "claim", "another order", dict.fromkeys(ctx.marks.labels, "other"))
     assert not await has_written(ctx, schema.add_key(ctx, ctx.guard, "claim"))
-    for fate in (Fate.KEPT, Fate.RELEASED):
+    for fate in (SchemaDisposition.KEPT, SchemaDisposition.RELEASED):
         assert not await has_written(ctx, schema.settle_claim(ctx, ctx.guard, "claim", fate))
 
 
 @clock.virtual
 async def test_claim_and_record_of_unrevoked_users_are_written_only_under_the_guard() -> None:
     ctx = database_context()
-    await writes_only_under_guard(ctx, lambda ctx: schema.settle_claim(ctx, ctx.guard, "claim", Fate.KEPT))
+    await writes_only_under_guard(ctx, lambda ctx: schema.settle_claim(ctx, ctx.guard, "claim", SchemaDisposition.KEPT))
     await writes_only_under_guard(ctx, lambda ctx: schema.add_key(ctx, ctx.guard, "claim"))
     await writes_only_under_guard(ctx, lambda ctx: unrevoked.start_wait(ctx, ctx.guard, None))
     record = await unrevoked.read(ctx)
@@ -168,8 +171,8 @@ async def test_user_that_has_lost_its_access_is_reported() -> None:
 @clock.virtual
 async def test_users_that_a_revocation_has_missed_are_locked() -> None:
     session = SimpleNamespace(run=AsyncMock(side_effect=[False, True, True, True]), revoke=AsyncMock())
-    end = await revocation.confirm_end(database_context(), session, Users("shop", b"ann", "openstack"))
-    assert (end, session.run.await_count) == (revocation.End.CONFIRMED, 4)
+    end = await revocation.confirm_end(database_context(), session, DatabaseUsers("shop", b"ann", "openstack"))
+    assert (end, session.run.await_count) == (revocation.RevocationResult.CONFIRMED, 4)
 
 
 @clock.virtual

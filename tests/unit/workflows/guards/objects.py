@@ -12,9 +12,9 @@ from workflows.api.kinds import SECRET, Kind
 from workflows.api.meta import Condition
 from workflows.keystone import manifests
 from workflows.keystone.korc import VANISHED
-from workflows.reconcile.decision import Act
-from workflows.reconcile.observed import Body, Key, Seen, reference_to
-from workflows.reconcile.payloads import OrderSeen, StepInput
+from workflows.reconcile.decision import WriteOperation
+from workflows.reconcile.observed import Body, ObjectKey, Observed, reference_to
+from workflows.reconcile.payloads import ObservedOrder, StepInput
 
 ORDER = order()
 PLANE = plane()
@@ -129,17 +129,17 @@ def restored(child: Child) -> Child:
     return with_meta(child, managed_fields=({"manager": "velero", "fieldsV1": fields},))
 
 
-def key(child: Child) -> Key:
-    return Key.of(reference_to(child))
+def key(child: Child) -> ObjectKey:
+    return ObjectKey.of(reference_to(child))
 
 
-def seen(*children: Child, **more: Any) -> Seen:
-    return Seen(children={key(child): child for child in children}, **{"now": NOW, "uid": "uid-1", **more})
+def seen(*children: Child, **more: Any) -> Observed:
+    return Observed(children={key(child): child for child in children}, **{"now": NOW, "uid": "uid-1", **more})
 
 
 def inputs(over: ControlPlane | None = PLANE, status: Body | None = None, **spec: Any) -> StepInput:
     spec = {"controlPlaneRef": {"name": "cp", "namespace": "openstack"}, **spec}
-    read = OrderSeen(uid="uid-1", plane_key=PLANE.key, spec=spec, status=status or {})
+    read = ObservedOrder(uid="uid-1", plane_key=PLANE.key, spec=spec, status=status or {})
     return StepInput(ref=ORDER, order=read, plane=over)
 
 
@@ -150,18 +150,18 @@ def allowing(**entry: Any) -> ControlPlane:
     return ControlPlane.model_validate(body)
 
 
-def writes(result: Any) -> list[tuple[Act, str]]:
+def writes(result: Any) -> list[tuple[WriteOperation, str]]:
     """The act and the name, without the order's prefix, of each write of a decision."""
     return [(write.act, write.name.removeprefix(MARKS.prefix)) for write in getattr(result, "writes", result)]
 
 
 def deleted(result: Any) -> list[str]:
-    return [name for act, name in writes(result) if act is Act.DELETE]
+    return [name for act, name in writes(result) if act is WriteOperation.DELETE]
 
 
 def created(result: Any) -> list[Child]:
     """The children that a decision creates or applies, once K-ORC has reported them as Available."""
-    return [live(write.body) for write in result.writes if write.act in (Act.CREATE, Act.APPLY)]
+    return [live(write.body) for write in result.writes if write.act in (WriteOperation.CREATE, WriteOperation.APPLY)]
 
 
 def synced(body: Body, status: str = "True", message: str = "") -> Child:

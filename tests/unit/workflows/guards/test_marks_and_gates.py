@@ -36,13 +36,13 @@ from tests.unit.workflows.guards.objects import (
     with_status,
     writes,
 )
-from workflows.api import lockout, probed
+from workflows.api import lockout, probed_login
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_USER, PUSH_SECRET, SECRET
 from workflows.api.meta import Meta
 from workflows.api.orders.credentialrotation import CredentialRotationSpec, CredentialRotationStatus
 from workflows.children.removal import SWEPT_WITH, decide_removal
-from workflows.controlplane import rivals
+from workflows.controlplane import eligibility
 from workflows.credentialrotation import decide as rotation
 from workflows.credentialrotation import targets
 from workflows.declaration import owners
@@ -50,10 +50,10 @@ from workflows.delivery import backup, removal, store
 from workflows.delivery.secret import WantedSecret, decide_secret
 from workflows.keystone import declared, ids, korc
 from workflows.keystoneuser import manifests as user
-from workflows.reconcile import unknown
-from workflows.reconcile.decision import Act
+from workflows.reconcile import unmanaged_children
+from workflows.reconcile.decision import WriteOperation
 from workflows.reconcile.naming import CLAIMS, FIELD_MANAGER, GRANT, order_named
-from workflows.reconcile.observed import Body, Key
+from workflows.reconcile.observed import Body, ObjectKey
 from workflows.reconcile.ownership import includes
 from workflows.registry import REGISTRY
 
@@ -92,7 +92,9 @@ def test_only_a_current_success_of_korc_counts() -> None:
     assert not korc.just_fetched(unavailable, NOW)
     assert not korc.just_fetched(unreported(child), NOW)
     by_id = with_spec(child, **{"import": {"id": ID}})
-    assert korc.read_probe(unreported(by_id)) is korc.read_probe(reporting(by_id, NOT_FOUND)) is korc.Probe.PENDING
+    assert (
+        korc.read_probe(unreported(by_id)) is korc.read_probe(reporting(by_id, NOT_FOUND)) is korc.ImportResult.PENDING
+    )
 
 
 def test_only_the_orders_own_push_secret_is_given_up() -> None:
@@ -117,7 +119,7 @@ def test_credential_is_delivered_only_from_the_orders_own_source_and_after_its_b
     assert not backup.decide_delivery(delivery, seen(foreign(source))).writes
     assert not backup.decide_delivery(delivery, seen(deleting(source))).writes
     (push,) = backup.decide_delivery(delivery, seen(source)).writes
-    for status, expected in (("True", [Key.of(delivery.delivered)]), ("False", [])):
+    for status, expected in (("True", [ObjectKey.of(delivery.delivered)]), ("False", [])):
         pushed = with_status(synced(push.body, status), synced_resource_version="2")
         assert [write.key for write in backup.decide_delivery(delivery, seen(source, pushed)).writes] == expected
 
@@ -130,7 +132,7 @@ def test_user_order_holds_a_claim_only_once_it_has_a_user() -> None:
 def test_lockout_applies_to_its_namespace_until_this_request_is_undone() -> None:
     def with_report(requested: datetime) -> lockout.Lockout:
         lease = LOCKOUT.lease()
-        lease["metadata"]["annotations"][lockout.REPORT] = lockout.Report(
+        lease["metadata"]["annotations"][lockout.REPORT] = lockout.LockoutReport(
             requested=requested, phase="Restored", entered=NOW
         ).text
         return lockout.Lockout.of(lease)
@@ -159,27 +161,27 @@ def test_lockout_finds_orders_by_their_children_and_follows_a_renamed_cluster() 
 
 
 def test_admin_credential_counts_only_if_its_condition_is_true() -> None:
-    assert probed.is_true_for_spec(PLANE)
-    assert not probed.is_true_for_spec(plane(ready=False))
-    assert not probed.is_true_for_spec(ControlPlane(metadata=PLANE.metadata))
+    assert probed_login.is_true_for_spec(PLANE)
+    assert not probed_login.is_true_for_spec(plane(ready=False))
+    assert not probed_login.is_true_for_spec(ControlPlane(metadata=PLANE.metadata))
 
 
 @pytest.mark.parametrize("part", ["database", "messaging"])
 def test_plane_with_infrastructure_is_managed_unless_it_runs_a_keystone(part: str) -> None:
     spec = {"infrastructure": {part: {}}}
-    assert rivals.is_servable({"metadata": {}, "spec": spec})
-    assert not rivals.is_servable({"metadata": {}, "spec": {**spec, "services": {"keystone": {}}}})
+    assert eligibility.is_servable({"metadata": {}, "spec": spec})
+    assert not eligibility.is_servable({"metadata": {}, "spec": {**spec, "services": {"keystone": {}}}})
 
 
 def test_plane_yields_only_to_a_neighbor_that_uses_the_same_secret_or_connection() -> None:
     meta = {"name": "older", "creationTimestamp": ago(60).isoformat()}
     database = {"metadata": meta, "spec": {"infrastructure": {"database": {"clusterRef": {"name": "mariadb"}}}}}
     external = {"metadata": meta, "spec": {"services": {"keystone": {"mode": "External"}}}}
-    assert rivals.duplicate(PLANE, [external])
-    assert rivals.duplicate(PLANE, [{"metadata": {**meta, "finalizers": [rivals.REFERENCE_FINALIZER]}}])
-    assert not rivals.duplicate(PLANE, [database])
-    assert rivals.duplicate_database(PLANE, [database])
-    assert not rivals.duplicate_database(PLANE, [external])
+    assert eligibility.duplicate(PLANE, [external])
+    assert eligibility.duplicate(PLANE, [{"metadata": {**meta, "finalizers": [eligibility.REFERENCE_FINALIZER]}}])
+    assert not eligibility.duplicate(PLANE, [database])
+    assert eligibility.duplicate_database(PLANE, [database])
+    assert not eligibility.duplicate_database(PLANE, [external])
 
 
 def test_edited_list_item_is_a_difference() -> None:
@@ -192,7 +194,7 @@ def test_outdated_source_is_rewritten_and_a_stopped_push_secret_is_replaced() ->
     content = dict.fromkeys(user.LAYOUT.keys, "x")
     delivery = backup.Delivery(layout=user.LAYOUT, inputs=inputs(), children=CHILDREN, content=content)
     source = with_data(live(delivery.source), content)
-    assert writes(backup.decide_delivery(delivery, seen(with_data(source, {})))) == [(Act.APPLY, "source")]
+    assert writes(backup.decide_delivery(delivery, seen(with_data(source, {})))) == [(WriteOperation.APPLY, "source")]
     (push,) = created(backup.decide_delivery(delivery, seen(source)))
     push = reporting(push, (condition("Ready", "False", "SourceDeleted"),))
     assert deleted(backup.decide_delivery(delivery, seen(source, push))) == ["backup"]
@@ -219,13 +221,13 @@ def test_label_that_is_removed_from_the_order_is_removed_from_its_secret() -> No
     }
     decision = decide_secret(wanted, with_meta(labeled, managed_fields=(applied,)), waiting="Waiting")
     assert decision is not None
-    assert writes(decision) == [(Act.APPLY, "delivered")]
+    assert writes(decision) == [(WriteOperation.APPLY, "delivered")]
 
 
 def test_unknown_child_keeps_exactly_the_children_that_it_refers_to() -> None:
     for build in (managed, imported):
         child = build(KORC_USER, "extra", name="ann", domainRef="domain", otherRef={"name": "other"})
-        assert unknown.names_to_keep([child], lambda name: name == "ann") == {child.metadata.name, "domain"}
+        assert unmanaged_children.names_to_keep([child], lambda name: name == "ann") == {child.metadata.name, "domain"}
 
 
 def test_user_with_its_real_name_does_not_count_as_unfinished() -> None:
@@ -235,7 +237,7 @@ def test_user_with_its_real_name_does_not_count_as_unfinished() -> None:
 
 def test_rotation_is_requested_again_only_with_remint_and_an_existing_credential() -> None:
     begun = CredentialRotationStatus(last_triggered_generation=1, replaces="1")
-    target = targets.Target(title="", current="1", works=True, cause="")
+    target = targets.RotationTarget(title="", current="1", works=True, cause="")
     missing = replace(target, missing=targets.false_verdict("Waiting", ""))
     assert rotation.decide(CredentialRotationSpec(re_mint=True), 1, begun, target).request
     assert not rotation.decide(CredentialRotationSpec(re_mint=True), 1, begun, missing).request

@@ -35,7 +35,7 @@ from tests.unit.workflows.guards.objects import (
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
 from workflows.api.orders.keystoneservice import AccountStatus
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.children.state import ChildState, Phase
 from workflows.delivery import backup
 from workflows.delivery.external_secrets import PREFLIGHT
@@ -178,7 +178,9 @@ def test_korc_stops_using_an_accounts_password_only_while_that_is_replaced() -> 
         cloudCredentialsRef={"secretName": login.metadata.name},
     )
     for user, expected in ((USER, False), (CHANGING, True)):
-        decision = decide_account(SERVICE, account(), AccountStatus(), seen(user, PASSWORD, login, busy), Removing())
+        decision = decide_account(
+            SERVICE, account(), AccountStatus(), seen(user, PASSWORD, login, busy), RemovalDecision()
+        )
         assert any(write.key == key(login) for write in decision.writes) is expected
 
 
@@ -214,11 +216,11 @@ def test_scheduled_generation_is_reported_together_with_the_write_to_the_user() 
     successor = with_data(live(passwords.secret(OWN, 2)), {"password": "two"})
     user = annotated(aged(USER, 10**8), {"c5c3.io/keystone-id": USER.status.id})
     children = user, PASSWORD, successor, FETCH, live(manifests.project(SERVICE, scheduled))
-    probing = decide_account(SERVICE, scheduled, status, seen(*children), Removing())
+    probing = decide_account(SERVICE, scheduled, status, seen(*children), RemovalDecision())
     assert probing.fields["account"]["passwordGeneration"] == 1
     (probe,) = created(probing)
     probe = found(probe, name=USER.spec["resource"]["name"])
-    rotating = decide_account(SERVICE, scheduled, status, seen(*children, probe), Removing())
+    rotating = decide_account(SERVICE, scheduled, status, seen(*children, probe), RemovalDecision())
     assert key(USER) in [write.key for write in rotating.writes]
     assert rotating.fields["account"]["passwordGeneration"] == 2
 

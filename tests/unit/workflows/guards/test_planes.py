@@ -29,14 +29,14 @@ from tests.unit.workflows.guards.objects import (
     without_login,
     writes,
 )
-from workflows.api import probed
+from workflows.api import probed_login
 from workflows.api.child import Child
 from workflows.api.controlplane import ACCEPT, ControlPlane
-from workflows.controlplane import decide, logins, manifests, reasons, rivals
-from workflows.controlplane.probing import Probing, last_success_holds
-from workflows.reconcile.decision import Act
+from workflows.controlplane import decide, eligibility, logins, manifests, reasons
+from workflows.controlplane.probe_input import AdminProbeInput, last_success_holds
+from workflows.reconcile.decision import WriteOperation
 
-PROBING = Probing(
+PROBING = AdminProbeInput(
     children=CHILDREN,
     digest="new",
     has_password=True,
@@ -53,7 +53,7 @@ DOMAIN = live(manifests.domain(CHILDREN))
 
 
 def record(age: float = 3600, digest: str = "new") -> Child:
-    login = probed.ProbedLogin(
+    login = probed_login.ProbedLogin(
         digest=digest,
         keystone_id=ID,
         recorded_at=ago(age),
@@ -89,7 +89,7 @@ def test_only_the_planes_own_domain_import_is_written() -> None:
 
 def test_domain_import_stays_when_a_new_credential_reaches_the_same_keystone() -> None:
     assert writes(decide.decide_plane(PROBING, seen(record(digest="old"), PROBE, DOMAIN))) == [
-        (Act.APPLY, probed.SUFFIX)
+        (WriteOperation.APPLY, probed_login.SUFFIX)
     ]
 
 
@@ -102,15 +102,15 @@ def test_stores_are_created_only_with_an_address_and_if_the_plane_names_none() -
 def test_orders_wait_while_an_edited_plane_has_not_been_probed() -> None:
     status = {"conditions": [condition("AdminCredentialReady", "True", generation=3)]}
     edited = with_meta(ControlPlane(metadata=PLANE.metadata, status=status), generation=4)
-    assert probed.as_probed(with_meta(edited, generation=3), None).admin_credential_ready
-    assert not probed.as_probed(edited, None).admin_credential_ready
+    assert probed_login.as_probed(with_meta(edited, generation=3), None).admin_credential_ready
+    assert not probed_login.as_probed(edited, None).admin_credential_ready
 
 
 def test_other_operator_counts_as_running_only_while_it_holds_its_lease() -> None:
     held = {"holderIdentity": "operator", "renewTime": NOW.isoformat()}
-    assert rivals.reference_running("Ready", {"metadata": {"namespace": "system"}, "spec": held}, NOW)
+    assert eligibility.reference_running("Ready", {"metadata": {"namespace": "system"}, "spec": held}, NOW)
     for field in held:
-        assert not rivals.reference_running(
+        assert not eligibility.reference_running(
             "Ready", {"metadata": {"namespace": "system"}, "spec": held | {field: ""}}, NOW
         )
 
@@ -131,7 +131,10 @@ def test_unrecorded_success_counts_only_while_the_spec_and_korcs_secrets_are_unc
 
 def test_move_to_another_keystone_is_recorded_and_discards_an_unused_domain_import() -> None:
     state = seen(record(), *LOGINS, with_status(PROBE, id=OTHER_ID), DOMAIN)
-    assert writes(decide.decide_plane(PROBING, state)) == [(Act.DELETE, "domain-default"), (Act.APPLY, probed.SUFFIX)]
+    assert writes(decide.decide_plane(PROBING, state)) == [
+        (WriteOperation.DELETE, "domain-default"),
+        (WriteOperation.APPLY, probed_login.SUFFIX),
+    ]
     accepting = CHILDREN._replace(plane=with_meta(PLANE, annotations={ACCEPT: OTHER_ID}))
     (recorded,) = created(decide.decide_plane(replace(PROBING, children=accepting, has_children=True), state))
     assert PROBING.record(seen(recorded)).keystone_id == OTHER_ID

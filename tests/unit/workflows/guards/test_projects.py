@@ -45,7 +45,7 @@ from workflows.keystone.child import on_delete
 from workflows.keystone.provision.adoption import KEYSTONE_ID
 from workflows.keystoneproject import decide, manifests, removal
 from workflows.keystoneroleassignment.existing import check_consent
-from workflows.reconcile.decision import Act, Decision
+from workflows.reconcile.decision import Decision, WriteOperation
 from workflows.reconcile.observed import Body
 
 PROJECT = live(manifests.project(CHILDREN, ORDER.name))
@@ -120,7 +120,7 @@ def test_existing_project_is_ready_only_with_a_current_import_and_its_domain() -
 
 def test_project_is_imported_only_once_the_probe_is_complete() -> None:
     probe = found(live(manifests.probe_by_id(CHILDREN, ID)), **IMPORT.status.resource)
-    assert (Act.APPLY, "project") in writes(decide_on(probe, DOMAIN, existing=True))
+    assert (WriteOperation.APPLY, "project") in writes(decide_on(probe, DOMAIN, existing=True))
     assert not decide_on(reporting(probe, retrying()), DOMAIN, existing=True).writes
 
 
@@ -140,7 +140,7 @@ def test_order_claims_only_a_project_that_it_has_created() -> None:
 
 def test_imported_project_is_detached_before_anything_else() -> None:
     project = declaring(PROJECT, tags=["c5c3-order-1"])
-    assert writes(removal.decide(inputs(), MARKS, seen(project, IMPORTER))) == [(Act.PATCH, "project")]
+    assert writes(removal.decide(inputs(), MARKS, seen(project, IMPORTER))) == [(WriteOperation.PATCH, "project")]
 
 
 def test_existing_project_is_reported_in_keystones_spelling_but_never_under_another_name() -> None:

@@ -40,23 +40,23 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.orders.keystoneuser import KeystoneUserStatus
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.keystone import findings, membership
 from workflows.keystone.ids import Grant
 from workflows.keystone.resync.record import request_inspection
 from workflows.keystone.teardown.revocation import REVOKES
 from workflows.keystoneproject.manifests import imported_project
 from workflows.keystoneroleassignment import claim, duplicates, group, manifests
-from workflows.keystoneroleassignment.decide import Request, decide
+from workflows.keystoneroleassignment.decide import RoleRequest, decide
 from workflows.keystoneuser.scope import ProjectScope, project_scope
-from workflows.reconcile.decision import Act
+from workflows.reconcile.decision import WriteOperation
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.observed import Body
 from workflows.reconcile.verdict import not_ready
 
 THEIRS = project_manifests(order("theirs"), PLANE)
 MEMBER = membership.Membership("ann", KeystoneUserStatus(), THEIRS, KeystoneProjectStatus(), THEIRS)
-REQUEST = Request(order=ORDER, role="member", children=CHILDREN, member=MEMBER, duplicate=None)
+REQUEST = RoleRequest(order=ORDER, role="member", children=CHILDREN, member=MEMBER, duplicate=None)
 ROLE = live(manifests.role(CHILDREN, "member"))
 USER = with_spec(live(REQUEST.joined["userID"]), managementPolicy="managed")
 PROJECT = with_spec(live(REQUEST.joined["projectID"]), managementPolicy="managed")
@@ -69,7 +69,7 @@ def lease(grant: Grant = GRANT) -> Child:
     return live(claim.taking(ORDER, CHILDREN, grant, seen())[0].body)
 
 
-def before_removal(*children: Child) -> Removing:
+def before_removal(*children: Child) -> RemovalDecision:
     return claim.decide_before_removal(ORDER, CHILDREN, seen(*children))
 
 
@@ -82,7 +82,7 @@ def sibling(name: str, *, role: str = "member", plane: str = "cp", is_deleted: b
 
 
 def test_role_is_granted_only_once_all_ids_are_known_and_claimed() -> None:
-    assert writes(decide(REQUEST, seen(ROLE, USER, PROJECT, lease()))) == [(Act.APPLY, "assignment")]
+    assert writes(decide(REQUEST, seen(ROLE, USER, PROJECT, lease()))) == [(WriteOperation.APPLY, "assignment")]
     assert created(decide(REQUEST, seen(ROLE, USER, PROJECT))) == [lease()]
     assert not decide(REQUEST, seen(ROLE, unreported(USER))).writes
     assert not decide(REQUEST, seen(ROLE, unreported(USER), PROJECT)).writes
@@ -99,8 +99,10 @@ def test_order_holds_one_claim_under_its_current_id() -> None:
 
 def test_detached_assignment_does_not_claim_its_grant_again() -> None:
     assert created(before_removal(ASSIGNMENT)) == [lease()]
-    assert before_removal(detached(ASSIGNMENT)) == Removing()
-    assert writes(decide(REQUEST, seen(ROLE, USER, PROJECT, detached(ASSIGNMENT)))) == [(Act.DELETE, "assignment")]
+    assert before_removal(detached(ASSIGNMENT)) == RemovalDecision()
+    assert writes(decide(REQUEST, seen(ROLE, USER, PROJECT, detached(ASSIGNMENT)))) == [
+        (WriteOperation.DELETE, "assignment")
+    ]
 
 
 def test_detaching_an_assignment_does_not_grant_the_role_again() -> None:
@@ -110,8 +112,8 @@ def test_detaching_an_assignment_does_not_grant_the_role_again() -> None:
 
 def test_former_project_is_searched_only_for_the_same_role_and_actor() -> None:
     former = GRANT._replace(project=OTHER_ID)
-    assert writes(before_removal(ASSIGNMENT, lease(former))) == [(Act.PATCH, "assignment")]
-    assert before_removal(ASSIGNMENT, lease()) == Removing()
+    assert writes(before_removal(ASSIGNMENT, lease(former))) == [(WriteOperation.PATCH, "assignment")]
+    assert before_removal(ASSIGNMENT, lease()) == RemovalDecision()
     for other in (lease(former._replace(role=OTHER_ID)), lease(former._replace(actor=OTHER_ID))):
         assert deleted(before_removal(ASSIGNMENT, other)) == [other.metadata.name]
 
@@ -187,7 +189,7 @@ def test_claim_stays_and_nothing_is_granted_until_a_revocation_is_confirmed() ->
     record = annotated(imported(KORC_ROLE, "assignment-probe"), {REVOKES: json.dumps(ASSIGNMENT.spec["resource"])})
     children = ROLE, USER, PROJECT, lease(), record
     assert not before_removal(*children).writes
-    assert (Act.APPLY, "assignment") not in writes(decide(REQUEST, seen(*children)))
+    assert (WriteOperation.APPLY, "assignment") not in writes(decide(REQUEST, seen(*children)))
     assert claim.made_grant(CHILDREN, seen(*children)) == REQUEST.grant(seen(ASSIGNMENT)) == GRANT
 
 
@@ -199,7 +201,7 @@ def test_holder_of_the_claim_keeps_its_role_although_a_duplicate_is_older() -> N
 
 def test_order_that_has_lost_the_claim_detaches_its_assignment_and_does_not_revoke() -> None:
     assert writes(decide(REQUEST, seen(ROLE, USER, PROJECT, ASSIGNMENT, foreign(lease())))) == [
-        (Act.DETACH, "assignment")
+        (WriteOperation.DETACH, "assignment")
     ]
 
 
@@ -213,7 +215,7 @@ def test_only_a_groups_role_on_an_existing_project_is_probed_and_only_once_its_c
     assert created(decide(of_user, seen(*joined, USER))) == [lease()]
     assert not decide(of_group, seen(*with_group)).writes
     unclaimed = seen(*with_group, absent={key(lease(GRANT._replace(to_group=True)))})
-    assert writes(decide(of_group, unclaimed)) == [(Act.CREATE, "assignment-existing-search-probe")]
+    assert writes(decide(of_group, unclaimed)) == [(WriteOperation.CREATE, "assignment-existing-search-probe")]
 
 
 def test_orders_for_other_group_names_share_a_grant_only_with_the_same_id() -> None:
@@ -256,7 +258,9 @@ def test_groups_role_is_inspected_only_if_the_order_had_lost_its_claim() -> None
     (inspection,) = request_inspection(assignment)
     assert inspection in decide(request, seen(ROLE, PROJECT, assignment)).writes
     renamed = with_spec(lease(GRANT._replace(to_group=True)), holderIdentity="former")
-    assert writes(decide(request, seen(ROLE, PROJECT, assignment, renamed))) == [(Act.PATCH, renamed.metadata.name)]
+    assert writes(decide(request, seen(ROLE, PROJECT, assignment, renamed))) == [
+        (WriteOperation.PATCH, renamed.metadata.name)
+    ]
 
 
 def test_foreign_import_of_a_lost_group_is_not_deleted() -> None:

@@ -50,19 +50,19 @@ from workflows.api.kinds import (
     SECRET,
 )
 from workflows.api.orders.keystoneservice import AccountStatus
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.children.state import ChildState, Phase
 from workflows.keystone.services import endpoints
 from workflows.keystone.services.catalog import decide_endpoints, kept_endpoints
 from workflows.keystone.teardown.revocation import REVOKES
 from workflows.keystonecatalogentry import decide as catalog_entry
 from workflows.keystonecatalogentry import service_type
-from workflows.keystoneservice import identity, legacy, manifests, sweep, unserved
+from workflows.keystoneservice import identity, legacy, manifests, sweep, unsupported
 from workflows.keystoneservice.accounts.account import decide_account
 from workflows.keystoneservice.accounts.roles import decide_roles
 from workflows.keystoneservice.kind import PROVISION_CATALOG
 from workflows.logins import passwords
-from workflows.reconcile.decision import Act
+from workflows.reconcile.decision import WriteOperation
 
 OWNER = registration()
 CATALOG = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
@@ -77,13 +77,13 @@ USER = live(manifests.user(OWNER, ACCOUNT, 1, "1"))
 PROJECT = live(manifests.project(OWNER, ACCOUNT))
 
 
-def endpoint_writes(*children: Child, phase: Phase = Phase.READY, **entry: Any) -> list[tuple[Act, str]]:
+def endpoint_writes(*children: Child, phase: Phase = Phase.READY, **entry: Any) -> list[tuple[WriteOperation, str]]:
     states = decide_endpoints(replace(ENTRY, **entry), ChildState(phase=phase), seen(SERVICE, REGION, *children))
     return [write for state in states for write in writes(state)]
 
 
 def test_endpoint_is_written_only_for_the_orders_own_named_service() -> None:
-    assert endpoint_writes() == [(Act.APPLY, "region-ep-public")]
+    assert endpoint_writes() == [(WriteOperation.APPLY, "region-ep-public")]
     assert not endpoint_writes(phase=Phase.WAITING)
     assert not endpoint_writes(declaring(REGIONAL, url="https://old"), phase=Phase.COLLISION)
     for obstacle in (foreign(SERVICE), declaring(SERVICE, name="c5c3-new-1"), unreported(REGION), deleting(REGION)):
@@ -91,9 +91,9 @@ def test_endpoint_is_written_only_for_the_orders_own_named_service() -> None:
 
 
 def test_endpoint_is_probed_before_korc_could_adopt_it() -> None:
-    probing = [(Act.CREATE, "region-ep-public-search-probe")]
+    probing = [(WriteOperation.CREATE, "region-ep-public-search-probe")]
     assert endpoint_writes(probes_new=True) == endpoint_writes(PLAIN) == probing
-    assert endpoint_writes(PLAIN, adopt=True) == [(Act.CREATE, "endpoint-public-probe")]
+    assert endpoint_writes(PLAIN, adopt=True) == [(WriteOperation.CREATE, "endpoint-public-probe")]
     edited = declaring(PLAIN, url="https://old")
     assert endpoints.could_adopt(PLAIN_BODY, seen(unreported(edited)))
     assert not endpoints.could_adopt(PLAIN_BODY, seen(edited))
@@ -109,7 +109,7 @@ def test_endpoint_is_read_from_keystone_before_korc_is_woken() -> None:
         reporting(PLAIN, retrying(since=ago(600))),
     ):
         assert writes(endpoints.decide_endpoint(PLAIN_BODY, CHILDREN, seen(child), {})) == [
-            (Act.CREATE, "endpoint-public-probe")
+            (WriteOperation.CREATE, "endpoint-public-probe")
         ]
         assert not endpoints.decide_endpoint(PLAIN_BODY, CHILDREN, seen(foreign(child)), {}).writes
 
@@ -143,7 +143,7 @@ def test_service_type_is_claimed_only_after_its_probe_has_found_nothing() -> Non
     (probe,) = created(service_type.decide_new(ORDER, type_, seen()))
     proof = live(type_.proof)
     assert writes(service_type.decide_new(ORDER, type_, seen(unreported(probe, ABSENT), proof))) == [
-        (Act.CLAIM, type_.claim)
+        (WriteOperation.CLAIM, type_.claim)
     ]
     assert not service_type.decide_new(ORDER, type_, seen(unreported(probe), proof)).writes
 
@@ -154,7 +154,7 @@ def test_user_is_not_updated_while_its_project_is_foreign() -> None:
         state = seen(project, password, declaring(USER, name="c5c3-new-uid-1"))
         return any(
             write.key == key(USER)
-            for write in decide_account(OWNER, ACCOUNT, AccountStatus(), state, Removing()).writes
+            for write in decide_account(OWNER, ACCOUNT, AccountStatus(), state, RemovalDecision()).writes
         )
 
     assert updates(PROJECT)
@@ -165,7 +165,8 @@ def test_user_is_not_updated_while_its_project_is_foreign() -> None:
 def test_lost_status_does_not_hide_application_credentials_from_their_removal() -> None:
     state = seen(PROJECT, USER, live(OWNER.children.child(SECRET, "mint-cloud")))
     assert (
-        "applicationCredential" in decide_account(OWNER, ACCOUNT, AccountStatus(), state, Removing()).fields["account"]
+        "applicationCredential"
+        in decide_account(OWNER, ACCOUNT, AccountStatus(), state, RemovalDecision()).fields["account"]
     )
 
 
@@ -190,8 +191,8 @@ def test_children_that_no_spec_would_create_are_not_swept() -> None:
         declaring(PLAIN, serviceRef="another"),
         managed(KORC_ROLE_ASSIGNMENT, "assign-member", groupRef="devs"),
     ):
-        assert unserved.children(MARKS, seen(child)) == [child]
-        assert unserved.children(MARKS, seen(foreign(child))) == []
+        assert unsupported.children(MARKS, seen(child)) == [child]
+        assert unsupported.children(MARKS, seen(foreign(child))) == []
 
 
 def test_unknown_child_is_swept_only_with_an_own_resource_that_it_refers_to() -> None:
@@ -282,12 +283,12 @@ def test_plain_endpoint_is_read_by_name_until_it_has_a_successor() -> None:
 
 def test_plain_endpoint_is_handed_over_unless_it_is_already_being_deleted() -> None:
     successor = annotated(with_status(REGIONAL, id=ID), {"c5c3.io/keystone-id": ID})
-    assert endpoint_writes(PLAIN, successor) == [(Act.DETACH, "endpoint-public")]
+    assert endpoint_writes(PLAIN, successor) == [(WriteOperation.DETACH, "endpoint-public")]
     assert not endpoint_writes(deleting(PLAIN), successor)
 
 
 def test_lost_region_is_noticed_although_all_endpoints_exist() -> None:
-    assert (Act.UNLATCH, "region") in endpoint_writes(REGIONAL, reporting(REGION, NOT_FOUND))
+    assert (WriteOperation.UNLATCH, "region") in endpoint_writes(REGIONAL, reporting(REGION, NOT_FOUND))
 
 
 def test_reserved_service_name_is_rejected_only_for_a_new_service() -> None:

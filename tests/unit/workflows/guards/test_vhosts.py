@@ -36,15 +36,15 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind
 from workflows.api.rotation import CredentialStatus, Schedule
 from workflows.children.manifests import REVOKED, Manifests
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.delivery.address import Address
 from workflows.rabbitmqvhost import provision, reasons, removal, repair, topology
-from workflows.rabbitmqvhost.bus import Answers, LoginResult, LoginState, cluster_name
-from workflows.rabbitmqvhost.cluster import Bus
+from workflows.rabbitmqvhost.bus import BrokerReport, LoginResult, LoginState, cluster_name
+from workflows.rabbitmqvhost.cluster import BrokerCluster
 from workflows.rabbitmqvhost.kind import KIND
 from workflows.rabbitmqvhost.topology import MADE_FOR, STRAY, TAG, IssuedUser, Topology
-from workflows.rabbitmqvhost.users import UNUSED_SINCE, Users, UserTerms
-from workflows.reconcile.decision import Act, Decision
+from workflows.rabbitmqvhost.users import UNUSED_SINCE, UserGenerations, UserTerms
+from workflows.reconcile.decision import Decision, WriteOperation
 from workflows.reconcile.observed import Body, fingerprint, reference
 
 TOPOLOGY = Topology(CHILDREN, "rabbitmq")
@@ -53,8 +53,8 @@ DROPPING = with_spec(VHOST, deletionPolicy="delete")
 USER = {number: synced(TOPOLOGY.user(number)) for number in (1, 2, 3)}
 PERMISSION = {number: synced(TOPOLOGY.permission(number)) for number in USER}
 PASSWORD = {number: secret(f"password-v{number}", {"password": "x"}) for number in USER}
-ANSWERS = Answers(tags=frozenset({TAG}), logins=dict.fromkeys(USER, LoginResult(LoginState.OPEN)))
-UNTAGGED = Answers(tags=frozenset())
+ANSWERS = BrokerReport(tags=frozenset({TAG}), logins=dict.fromkeys(USER, LoginResult(LoginState.OPEN)))
+UNTAGGED = BrokerReport(tags=frozenset())
 NONE = CredentialStatus()
 SECOND = CredentialStatus(generation=2, id=TOPOLOGY.user_name(2))
 UNUSED = annotated(PERMISSION[1], {UNUSED_SINCE: ago(700).isoformat()})
@@ -77,13 +77,13 @@ def terms(*, ready_for: float = 900, replicas: int = 1, declared: int = 1, **ans
         schedule=Schedule(),
         declared=declared,
         topology=TOPOLOGY,
-        bus=Bus(cluster, Address(host="rabbitmq.openstack.svc", port=5672)),
+        bus=BrokerCluster(cluster, Address(host="rabbitmq.openstack.svc", port=5672)),
         answers=replace(ANSWERS, **answers),
     )
 
 
-def users(*children: Child, status: CredentialStatus = SECOND, **more: Any) -> Users:
-    return Users(terms(**more), status, seen(VHOST, *generation(2), *children))
+def users(*children: Child, status: CredentialStatus = SECOND, **more: Any) -> UserGenerations:
+    return UserGenerations(terms(**more), status, seen(VHOST, *generation(2), *children))
 
 
 def decide(status: CredentialStatus, *children: Child, retains: bool = False, **more: Any) -> Decision:
@@ -91,15 +91,15 @@ def decide(status: CredentialStatus, *children: Child, retains: bool = False, **
 
 
 def remove(
-    *children: Child, drop: bool, answers: Answers | None = ANSWERS, served: bool = True, **more: Any
-) -> Removing:
+    *children: Child, drop: bool, answers: BrokerReport | None = ANSWERS, served: bool = True, **more: Any
+) -> RemovalDecision:
     return removal.decide_vhost(TOPOLOGY, answers, seen(*children, **more), drop=drop, served=served)
 
 
 def test_untagged_vhost_is_adopted_only_if_it_has_a_user_of_the_order() -> None:
     assert decide(NONE, tags=frozenset()).verdict.reason == reasons.COLLISION
-    assert writes(decide(NONE, tags=frozenset(), permitted=frozenset({1}))) == [(Act.CREATE, "vhost")]
-    assert writes(decide(NONE, VHOST, tags=frozenset())) == [(Act.CREATE, "password-v1")]
+    assert writes(decide(NONE, tags=frozenset(), permitted=frozenset({1}))) == [(WriteOperation.CREATE, "vhost")]
+    assert writes(decide(NONE, VHOST, tags=frozenset())) == [(WriteOperation.CREATE, "password-v1")]
 
 
 def test_vhost_is_retained_until_its_order_is_deleted() -> None:
@@ -121,14 +121,14 @@ def test_users_are_not_touched_beside_a_foreign_vhost_and_not_created_before_the
 
 
 def test_generation_without_its_password_is_deleted_and_not_refilled() -> None:
-    assert writes(decide(NONE, VHOST, USER[1])) == [(Act.DELETE, "user-v1")]
-    assert writes(decide(NONE, VHOST, secret("password-v1"))) == [(Act.DELETE, "password-v1")]
+    assert writes(decide(NONE, VHOST, USER[1])) == [(WriteOperation.DELETE, "user-v1")]
+    assert writes(decide(NONE, VHOST, secret("password-v1"))) == [(WriteOperation.DELETE, "password-v1")]
     assert not decide(NONE, VHOST, foreign(PASSWORD[1])).writes
 
 
 def test_edited_permission_is_restored() -> None:
     edited = with_spec(PERMISSION[2], vhost="another")
-    assert writes(decide(SECOND, VHOST, *generation(2), edited)) == [(Act.APPLY, "permission-v2")]
+    assert writes(decide(SECOND, VHOST, *generation(2), edited)) == [(WriteOperation.APPLY, "permission-v2")]
 
 
 def test_damaged_or_restored_generation_is_replaced() -> None:
@@ -156,7 +156,7 @@ def test_old_user_is_deleted_only_after_two_reliable_checks_without_a_connection
     assert not users(*generation(1), ready_for=10).old_users[1].writes
     assert not users(*generation(1), *generation(3), delivered(1)).old_users
     without_grace = replace(terms(), schedule=Schedule(grace_period=timedelta()))
-    assert not Users(without_grace, SECOND, seen(*generation(1))).old_users[1].keep
+    assert not UserGenerations(without_grace, SECOND, seen(*generation(1))).old_users[1].keep
 
 
 def test_connected_user_is_deleted_if_it_is_revoked_or_cut_off() -> None:
@@ -297,7 +297,7 @@ def test_loss_of_the_vhost_is_recorded_and_its_repair_is_repeated_after_a_pause(
     vhost = annotated(VHOST, request.body["metadata"]["annotations"])
     assert repair.lost_at(vhost) == NOW
     assert repair.lost_at(None) is None
-    for now, expected in ((NOW, []), (ago(-60), [(Act.PATCH, "vhost")])):
+    for now, expected in ((NOW, []), (ago(-60), [(WriteOperation.PATCH, "vhost")])):
         assert writes(provision.decide(lost, SECOND, seen(vhost, *generation(2), now=now), retains=False)) == expected
 
 

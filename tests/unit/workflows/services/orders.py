@@ -9,12 +9,12 @@ from tests.support.things import NOW, SUCCESS, condition, korc
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import EXTERNAL_SECRET, KORC_REGION, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE, Kind
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.children.state import ChildState, Phase
 from workflows.keystoneservice.delivering.delivery import consumer_name
 from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.reconcile.decision import Act, Decision, Write
-from workflows.reconcile.observed import Body, Key, Seen
+from workflows.reconcile.decision import Decision, Write, WriteOperation
+from workflows.reconcile.observed import Body, ObjectKey, Observed
 
 DONE = (condition("Available", "True", "Success", "OpenStack resource is available", since=NOW), SUCCESS)
 """K-ORC has just read the resource in Keystone."""
@@ -25,7 +25,7 @@ class Live:
 
     def __init__(self, over: ControlPlane | None = None) -> None:
         self.reg: ServiceOrder = registration(over=over)
-        self.children: dict[Key, Child] = {}
+        self.children: dict[ObjectKey, Child] = {}
         self.claims: dict[str, str] = {}
         self.unclaimed: set[str] = set()
         self.unserved: frozenset[Kind] = frozenset({KORC_REGION})
@@ -52,7 +52,7 @@ class Live:
         status = made.status.model_copy(update={"resource": resource or {}, "synced_resource_version": synced})
         made = made.model_copy(update={"status": status, "data": data or {}})
         meta = body["metadata"]
-        self.children[Key(body["kind"], meta["namespace"], meta["name"])] = made
+        self.children[ObjectKey(body["kind"], meta["namespace"], meta["name"])] = made
         return made
 
     def done(self, *bodies: Body) -> None:
@@ -62,13 +62,13 @@ class Live:
             self.put(body, *DONE, id_=f"{body['kind'].kind.lower()}-{number}" if managed else "")
 
     def drop(self, body: Body) -> None:
-        self.children.pop(Key(body["kind"], body["metadata"]["namespace"], body["metadata"]["name"]))
+        self.children.pop(ObjectKey(body["kind"], body["metadata"]["namespace"], body["metadata"]["name"]))
 
     @property
-    def seen(self) -> Seen:
-        fetch = Key(EXTERNAL_SECRET, self.reg.ref.namespace, consumer_name(self.reg.ref))
-        leases = {Key(LEASE, "openstack", name) for name in self.unclaimed}
-        return Seen(
+    def seen(self) -> Observed:
+        fetch = ObjectKey(EXTERNAL_SECRET, self.reg.ref.namespace, consumer_name(self.reg.ref))
+        leases = {ObjectKey(LEASE, "openstack", name) for name in self.unclaimed}
+        return Observed(
             children=dict(self.children),
             absent=frozenset({fetch, *leases} - self.children.keys()),
             claims=dict(self.claims),
@@ -78,13 +78,15 @@ class Live:
         )
 
 
-NOTHING_SWEPT = Removing()
-SWEEPING = Removing(
-    writes=(Write(act=Act.DELETE, kind=KORC_ROLE, name="old"),), left=("Role openstack/old to be removed",), linger=True
+NOTHING_SWEPT = RemovalDecision()
+SWEEPING = RemovalDecision(
+    writes=(Write(act=WriteOperation.DELETE, kind=KORC_ROLE, name="old"),),
+    left=("Role openstack/old to be removed",),
+    linger=True,
 )
 
 
-def does(decision: Decision | ChildState | Removing) -> list[tuple[Act, str, str]]:
+def does(decision: Decision | ChildState | RemovalDecision) -> list[tuple[WriteOperation, str, str]]:
     return [(write.act, write.kind.kind, write.name) for write in decision.writes]
 
 

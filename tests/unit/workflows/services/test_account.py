@@ -14,14 +14,14 @@ from tests.unit.workflows.services.orders import DONE, NOTHING_SWEPT, SWEEPING, 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
 from workflows.api.orders.keystoneservice import Account, AccountStatus
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.keystone.korc import UNLATCHED_AT, just_fetched
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.accounts.account import admin_refusal, decide_account, names_admin
 from workflows.keystoneservice.delivering import delivery
 from workflows.logins.passwords import GENERATION, MAYBE_RECORDED, generation_of
-from workflows.reconcile.decision import Act, Decision
-from workflows.reconcile.observed import Key
+from workflows.reconcile.decision import Decision, WriteOperation
+from workflows.reconcile.observed import ObjectKey
 
 USER_ID = "a" * 32
 URL = "https://keystone.example.com/v3"
@@ -41,7 +41,7 @@ def secret(generation: int) -> tuple[str, str]:
 def decide_on(
     live: Live,
     user: Account | None = CREATED,
-    swept: Removing = NOTHING_SWEPT,
+    swept: RemovalDecision = NOTHING_SWEPT,
     *,
     status: AccountStatus = STATUS,
 ) -> Decision:
@@ -56,7 +56,7 @@ def decide_on(
     return decision
 
 
-def expect(decision: Decision, reason: str, *writes: tuple[Act, tuple[str, str]]) -> str:
+def expect(decision: Decision, reason: str, *writes: tuple[WriteOperation, tuple[str, str]]) -> str:
     verdict = decision.verdict
     status = reason in ("AccountProvisioned", "AccountNotDeclared")
     assert (verdict.type, verdict.status, verdict.reason) == ("AccountReady", status, reason), verdict
@@ -158,9 +158,14 @@ def test_domain_other_than_the_planes_is_imported_along_with_the_probes() -> Non
     expect(
         decide_on(live, OTHER),
         "ProbingForCollision",
-        (Act.APPLY, DOMAIN), (Act.CREATE, PROJECT_PROBE), (Act.CREATE, USER_PROBE),
+        (WriteOperation.APPLY, DOMAIN), (WriteOperation.CREATE, PROJECT_PROBE), (WriteOperation.CREATE, USER_PROBE),
     )  # fmt: skip
-    expect(decide_on(Live()), "ProbingForCollision", (Act.CREATE, PROJECT_PROBE), (Act.CREATE, USER_PROBE))
+    expect(
+        decide_on(Live()),
+        "ProbingForCollision",
+        (WriteOperation.CREATE, PROJECT_PROBE),
+        (WriteOperation.CREATE, USER_PROBE),
+    )
 
 
 def test_missing_domain_is_named_in_the_projects_wait_message() -> None:
@@ -178,7 +183,7 @@ def test_missing_domain_is_named_in_the_projects_wait_message() -> None:
     assert "'service'" in message
     assert DOMAIN[1] in message
     live.put(imported, *stopped(AMBIGUOUS))
-    assert AMBIGUOUS in expect(decide_on(live, OTHER), "ProbingForCollision", (Act.UNLATCH, DOMAIN))
+    assert AMBIGUOUS in expect(decide_on(live, OTHER), "ProbingForCollision", (WriteOperation.UNLATCH, DOMAIN))
 
 
 @pytest.mark.row("S12")
@@ -209,9 +214,9 @@ def test_an_account_keeps_the_domain_it_is_bound_to_when_the_plane_renames_its_o
     expect(decide_on(live, user), "AccountProvisioned")
     # A re-created user goes into the project's domain.
     live.drop(manifests.user(live.reg, user, 1, None))
-    expect(decide_on(live, user), "ProbingForCollision", (Act.CREATE, USER_PROBE))
+    expect(decide_on(live, user), "ProbingForCollision", (WriteOperation.CREATE, USER_PROBE))
     probe = next(write for write in decide_on(live, user).writes).body
-    project = live.children[Key(KORC_PROJECT, "openstack", f"{P}project")].spec["resource"]
+    project = live.children[ObjectKey(KORC_PROJECT, "openstack", f"{P}project")].spec["resource"]
     assert probe["spec"]["import"]["filter"]["domainRef"] == project["domainRef"]
 
 
@@ -220,7 +225,12 @@ def test_an_account_keeps_the_domain_it_is_bound_to_when_the_plane_renames_its_o
 
 def test_referenced_project_is_imported_without_a_probe_and_the_user_is_probed() -> None:
     live = Live()
-    expect(decide_on(live, account()), "ProbingForCollision", (Act.APPLY, PROJECT), (Act.CREATE, USER_PROBE))
+    expect(
+        decide_on(live, account()),
+        "ProbingForCollision",
+        (WriteOperation.APPLY, PROJECT),
+        (WriteOperation.CREATE, USER_PROBE),
+    )
 
 
 @pytest.mark.parametrize("conditions", [DONE, stopped(AMBIGUOUS)])
@@ -250,7 +260,7 @@ def test_user_is_not_created_before_its_project_has_passed_the_probe_and_claim()
     expect(
         decide_on(live),
         "WaitingForServiceAccounts",
-        (Act.CREATE, secret(1)), (Act.APPLY, PROJECT), (Act.DELETE, PROJECT_PROBE),
+        (WriteOperation.CREATE, secret(1)), (WriteOperation.APPLY, PROJECT), (WriteOperation.DELETE, PROJECT_PROBE),
     )  # fmt: skip
 
 
@@ -263,7 +273,7 @@ def test_project_and_user_claims_have_different_labels() -> None:
         ("user", manifests.user_claim(live.reg, CREATED)),
     ):
         # Claims are taken in sequence. Otherwise two competing orders could get one each.
-        (claim,) = [write for write in decide_on(live).writes if write.act is Act.CLAIM]
+        (claim,) = [write for write in decide_on(live).writes if write.act is WriteOperation.CLAIM]
         assert (claim.body["metadata"]["labels"]["c5c3.io/claims"], claim.name) == (kind, name)
         live.claims[name] = live.me
 
@@ -284,7 +294,7 @@ def test_password_created_before_adopt_was_set_is_rewritten_with_the_adoption_an
     adopting = account(create=True, adopt=True)
     live.claims[manifests.user_claim(live.reg, adopting)] = live.me
     (write,) = decide_on(live, adopting).writes
-    assert (write.act, write.exact) == (Act.APPLY, True)
+    assert (write.act, write.exact) == (WriteOperation.APPLY, True)
     assert write.body["metadata"]["annotations"] == {MAYBE_RECORDED: "true"}
 
 
@@ -297,7 +307,7 @@ def test_rotation_waits_while_a_role_is_missing() -> None:
     wrong = account("reader", "typo", create=True)
     live.put(manifests.role_import(live.reg, "typo"), *ABSENT)
     expect(decide_on(live, wrong), "WaitingForServiceAccounts")
-    assert (Act.CREATE, *secret(2)) in does(decide_on(live, over)), "it does once nothing blocks"
+    assert (WriteOperation.CREATE, *secret(2)) in does(decide_on(live, over)), "it does once nothing blocks"
 
 
 # -- user and password ------------------------------------------------------------------------------------------
@@ -328,13 +338,13 @@ def test_password_secret_is_created_before_the_user_that_refers_to_it() -> None:
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     first = decide_on(live)
-    expect(first, "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
+    expect(first, "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(1)))
     assert "data" not in first.writes[0].body, "a judge sees no password"
     put_secret(live, 1)
     assert PROJECT[1] in expect(decide_on(live), "WaitingForServiceAccounts"), "no user waits for its project in K-ORC"
     live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
     second = decide_on(live)
-    expect(second, "WaitingForServiceAccounts", (Act.APPLY, USER), (Act.DELETE, USER_PROBE))
+    expect(second, "WaitingForServiceAccounts", (WriteOperation.APPLY, USER), (WriteOperation.DELETE, USER_PROBE))
     body = second.writes[0].body
     assert body["spec"]["resource"]["passwordRef"] == secret(1)[1]
     assert body["metadata"]["annotations"] == {GENERATION: "1"}
@@ -351,12 +361,17 @@ def test_project_is_created_only_once_the_accounts_domain_is_available() -> None
         live.put(probe, *ABSENT)
     for claim in (manifests.project_claim(live.reg, over), manifests.user_claim(live.reg, over)):
         live.claims[claim] = live.me
-    words = expect(decide_on(live, over), "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
+    words = expect(decide_on(live, over), "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(1)))
     assert PROJECT[1] in words
     assert f"Domain openstack/{imported['metadata']['name']} is not Available yet" in words
     put_secret(live, 1)
     live.put(imported, *DONE, id_="domain-0")
-    expect(decide_on(live, over), "WaitingForServiceAccounts", (Act.APPLY, PROJECT), (Act.DELETE, PROJECT_PROBE))
+    expect(
+        decide_on(live, over),
+        "WaitingForServiceAccounts",
+        (WriteOperation.APPLY, PROJECT),
+        (WriteOperation.DELETE, PROJECT_PROBE),
+    )
 
 
 @pytest.mark.row("S12")
@@ -398,10 +413,10 @@ def test_outdated_available_condition_is_accepted_for_the_user_but_not_for_the_p
 def test_emptied_generation_annotation_rotates_the_password_exactly_once() -> None:
     live = Live()
     put_ready_account(live, mark="")
-    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(2)))
     put_secret(live, 2)
     flip = decide_on(live)
-    expect(flip, "WaitingForServiceAccounts", (Act.APPLY, USER))
+    expect(flip, "WaitingForServiceAccounts", (WriteOperation.APPLY, USER))
     assert flip.writes[0].exact, "a nudge that came meanwhile must not be written over"
     body = flip.writes[0].body
     assert body["spec"]["resource"]["passwordRef"] == secret(2)[1]
@@ -415,7 +430,7 @@ def test_emptied_generation_annotation_rotates_the_password_exactly_once() -> No
     put_user(live, generation=2, applied=2)
     known = STATUS.model_copy(update={"password_generation": 2, "last_password_rotation": "2026-11-30T11:59:00Z"})
     done = decide_on(live, status=known)
-    expect(done, "AccountProvisioned", (Act.DELETE, secret(1)))
+    expect(done, "AccountProvisioned", (WriteOperation.DELETE, secret(1)))
     assert done.fields["account"]["lastPasswordRotation"] == "2026-11-30T11:59:00Z"
 
 
@@ -423,7 +438,7 @@ def test_request_during_a_rotation_starts_the_next_generation() -> None:
     live = Live()
     put_ready_account(live, generation=2, applied=1, mark="")
     put_secret(live, 1)
-    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(3)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(3)))
 
 
 @pytest.mark.row("A13")
@@ -433,7 +448,7 @@ def test_wrong_generation_annotation_does_not_rotate_and_a_missing_one_is_writte
     expect(decide_on(live), "AccountProvisioned")
     put_user(live, mark=None)
     missing = decide_on(live)
-    expect(missing, "WaitingForServiceAccounts", (Act.APPLY, USER))
+    expect(missing, "WaitingForServiceAccounts", (WriteOperation.APPLY, USER))
     assert missing.writes[0].body["metadata"]["annotations"] == {GENERATION: "1", "c5c3.io/keystone-id": USER_ID}
     # Other writes keep the annotation's value, unless it is empty.
     older = manifests.user(live.reg, CREATED, 1, "7")
@@ -453,7 +468,7 @@ def test_unparsable_password_reference_counts_as_generation_one() -> None:
         body["spec"]["resource"] = {**body["spec"]["resource"], "passwordRef": ref}
         user = live.put(body, *DONE, id_=USER_ID, resource={"appliedPasswordRef": ref})
         assert generation_of(user) == 1
-        expect(decide_on(live), "WaitingForServiceAccounts", (Act.APPLY, USER))
+        expect(decide_on(live), "WaitingForServiceAccounts", (WriteOperation.APPLY, USER))
 
 
 @pytest.mark.row("A11")
@@ -461,7 +476,7 @@ def test_lost_applied_password_triggers_the_next_generation() -> None:
     live = Live()
     put_ready_account(live)
     live.drop(delivery.password_secret(live.reg, 1))
-    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(2)))
 
 
 @pytest.mark.row("S12", "A11")
@@ -474,7 +489,7 @@ def test_tenants_secret_named_like_a_password_is_ignored() -> None:
     live.put(hostile, data={"password": "theirs"})
     expect(decide_on(live), "AccountProvisioned")
     live.drop(delivery.password_secret(live.reg, 1))
-    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(2)))
 
 
 @pytest.mark.row("A11", "A21")
@@ -483,9 +498,9 @@ def test_emptied_applied_password_triggers_the_next_generation(data: dict[str, s
     live = Live()
     put_ready_account(live)
     put_secret(live, 1, data=data)
-    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(2)))
     partial = put_secret(live, 1, data=data).model_copy(update={"partial": True, "data": {}})
-    live.children[Key(SECRET, "openstack", secret(1)[1])] = partial
+    live.children[ObjectKey(SECRET, "openstack", secret(1)[1])] = partial
     expect(decide_on(live), "AccountProvisioned")
 
 
@@ -494,7 +509,7 @@ def test_password_emptied_before_it_was_applied_is_refilled() -> None:
     put_ready_account(live, applied=None)
     put_user(live, WORKING, applied=None, id_="")
     put_secret(live, 1, data={"password": ""})
-    expect(decide_on(live), "WaitingForServiceAccounts", (Act.APPLY, secret(1)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (WriteOperation.APPLY, secret(1)))
     assert decide_on(live).writes[0].exact, "nobody's password is written over"
 
 
@@ -519,10 +534,10 @@ def test_password_lost_before_it_was_applied_is_recreated_in_the_same_generation
     put_ready_account(live, applied=None)
     live.drop(delivery.password_secret(live.reg, 1))
     put_user(live, WORKING, applied=None, id_="")
-    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(1)))
     put_ready_account(live, generation=2, applied=1)
     live.drop(delivery.password_secret(live.reg, 2))
-    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(2)))
 
 
 @pytest.mark.row("A11")
@@ -536,11 +551,11 @@ def test_password_secret_recreated_for_an_existing_user_causes_another_rotation(
     live.put(made.body, data={"password": "new"})
     assert decide_on(live).writes == (), "K-ORC is to report it first"
     put_user(live, *DONE, applied=1)
-    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(2)))
     (made,) = decide_on(live).writes
     live.put(made.body, data={"password": "newer"})
     put_user(live, *DONE, applied=2, generation=2)
-    expect(decide_on(live), "AccountProvisioned", (Act.DELETE, secret(1)))
+    expect(decide_on(live), "AccountProvisioned", (WriteOperation.DELETE, secret(1)))
 
 
 def first_password(live: Live, over: Account) -> None:
@@ -561,10 +576,10 @@ def test_adopted_user_is_rotated_once_so_that_keystone_gets_the_password() -> No
     expect(decide_on(live, adopting), "WaitingForServiceAccounts")
     put_user(live, over=adopting)
     for later in (adopting, account(create=True)):  # consent may be taken out again once it was used
-        expect(decide_on(live, later), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+        expect(decide_on(live, later), "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(2)))
     put_secret(live, 2)
     put_user(live, over=adopting, generation=2, applied=2)
-    expect(decide_on(live, adopting), "AccountProvisioned", (Act.DELETE, secret(1)))
+    expect(decide_on(live, adopting), "AccountProvisioned", (WriteOperation.DELETE, secret(1)))
 
 
 def test_adopt_does_not_rotate_an_account_that_we_did_not_take_over() -> None:
@@ -581,7 +596,7 @@ def test_rotation_waits_until_korc_has_reported_the_first_password() -> None:
     put_ready_account(live, adopting, applied=None, mark="")
     expect(decide_on(live, adopting), "WaitingForServiceAccounts")
     put_user(live, over=adopting, mark="")
-    expect(decide_on(live, adopting), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    expect(decide_on(live, adopting), "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(2)))
 
 
 def test_only_superseded_password_secrets_of_the_order_are_deleted() -> None:
@@ -597,7 +612,7 @@ def test_only_superseded_password_secrets_of_the_order_are_deleted() -> None:
     expect(
         decide_on(live),
         "AccountProvisioned",
-        (Act.DELETE, secret(1)), (Act.DELETE, secret(2)), (Act.DELETE, secret(12)),
+        (WriteOperation.DELETE, secret(1)), (WriteOperation.DELETE, secret(2)), (WriteOperation.DELETE, secret(12)),
     )  # fmt: skip
     put_user(live, generation=3, applied=2)
     expect(decide_on(live), "WaitingForServiceAccounts")
@@ -689,7 +704,7 @@ def test_roles_are_imported_and_assigned_and_a_long_missing_role_is_reported() -
     put_ready_account(live, account(create=True))
     slug = f"reader-{eight_hex('reader')}"
     role, assign = ("Role", f"{P}role-{slug}"), ("RoleAssignment", f"{P}assign-{slug}")
-    expect(decide_on(live, user), "WaitingForServiceAccounts", (Act.APPLY, role))
+    expect(decide_on(live, user), "WaitingForServiceAccounts", (WriteOperation.APPLY, role))
     live.put(manifests.role_import(live.reg, "reader"), *ABSENT)
     assert "may not exist" not in expect(decide_on(live, user), "WaitingForServiceAccounts")
     since = NOW - timedelta(minutes=3)
@@ -699,7 +714,7 @@ def test_roles_are_imported_and_assigned_and_a_long_missing_role_is_reported() -
         f"{ABSENT[1]['message']} (K-ORC has not found it after several minutes, so it may not exist in Keystone)"
     )
     live.put(manifests.role_import(live.reg, "reader"), *DONE, id_="r")
-    expect(decide_on(live, user), "WaitingForServiceAccounts", (Act.APPLY, assign))
+    expect(decide_on(live, user), "WaitingForServiceAccounts", (WriteOperation.APPLY, assign))
     live.put(manifests.assignment(live.reg, "reader"), WORKING)
     assert assign[1] in expect(decide_on(live, user), "WaitingForServiceAccounts")
     live.put(manifests.assignment(live.reg, "reader"), AVAILABLE)
@@ -721,7 +736,9 @@ def test_terminal_error_is_cleared_if_korc_created_an_assignment_but_could_not_f
     body, assign = manifests.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
     words = "role assignment succeeded but could not be found in OpenStack"
     live.put(body, *stopped(words, "UnrecoverableError"))
-    message = expect(decide_on(live, user), "ServiceAccountsFailed", (Act.UNLATCH, ("RoleAssignment", assign)))
+    message = expect(
+        decide_on(live, user), "ServiceAccountsFailed", (WriteOperation.UNLATCH, ("RoleAssignment", assign))
+    )
     assert words in message
     live.put(body, *stopped(words, "UnrecoverableError"), annotations={UNLATCHED_AT: NOW.isoformat()})
     assert "after a delay" in expect(decide_on(live, user), "ServiceAccountsFailed")
@@ -744,12 +761,12 @@ def test_assignment_with_a_stale_id_is_deleted_and_recreated(
     body, assign = manifests.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
     ids = {"userID": USER_ID, "projectID": "project-0", "roleID": "role-0"}
     live.put(body, *DONE, resource=ids)
-    expect(decide_on(live, user), "AccountProvisioned", (Act.PATCH, ("RoleAssignment", assign)))
+    expect(decide_on(live, user), "AccountProvisioned", (WriteOperation.PATCH, ("RoleAssignment", assign)))
     live.put(body, *DONE, resource=ids, annotations={"c5c3.io/grant": f"role role-0 of {USER_ID} on project project-0"})
     expect(decide_on(live, user), "AccountProvisioned")
     live.put(body, *DONE, resource={**ids, field: "before"})
     decision = decide_on(live, user)
-    message = expect(decision, "WaitingForServiceAccounts", (Act.DELETE, ("RoleAssignment", assign)))
+    message = expect(decision, "WaitingForServiceAccounts", (WriteOperation.DELETE, ("RoleAssignment", assign)))
     for part in (
         "Role 'reader'",
         f"{field} before",
@@ -764,7 +781,7 @@ def test_assignment_with_a_stale_id_is_deleted_and_recreated(
     live.put(body, *DONE, resource={**ids, field: "before"}, deleting=True)
     expect(decide_on(live, user), "WaitingForServiceAccounts")
     live.drop(body)
-    expect(decide_on(live, user), "WaitingForServiceAccounts", (Act.APPLY, ("RoleAssignment", assign)))
+    expect(decide_on(live, user), "WaitingForServiceAccounts", (WriteOperation.APPLY, ("RoleAssignment", assign)))
 
 
 def test_role_deleted_in_keystone_is_reimported_after_its_assignment_is_deleted() -> None:
@@ -774,17 +791,17 @@ def test_role_deleted_in_keystone_is_reimported_after_its_assignment_is_deleted(
     role, assign = ("Role", imported["metadata"]["name"]), ("RoleAssignment", assigned["metadata"]["name"])
     gone = stopped("resource has been deleted from OpenStack", "UnrecoverableError")
     live.put(imported, *gone, id_="role-0")
-    message = expect(decide_on(live, user), "ServiceAccountsFailed", (Act.DELETE, assign))
+    message = expect(decide_on(live, user), "ServiceAccountsFailed", (WriteOperation.DELETE, assign))
     for part in ("Role 'reader'", "resource has been deleted from OpenStack", "will be retried"):
         assert part in message
     live.put(assigned, *DONE, deleting=True)
     expect(decide_on(live, user), "ServiceAccountsFailed")
     live.drop(assigned)
-    expect(decide_on(live, user), "ServiceAccountsFailed", (Act.DELETE, role))
+    expect(decide_on(live, user), "ServiceAccountsFailed", (WriteOperation.DELETE, role))
     live.put(imported, *gone, id_="role-0", deleting=True)
     expect(decide_on(live, user), "WaitingForServiceAccounts")
     live.drop(imported)
-    expect(decide_on(live, user), "WaitingForServiceAccounts", (Act.APPLY, role))
+    expect(decide_on(live, user), "WaitingForServiceAccounts", (WriteOperation.APPLY, role))
 
 
 @pytest.mark.parametrize(
@@ -854,7 +871,7 @@ def test_user_deleted_by_hand_has_its_assignments_deleted_first() -> None:
     assigned = manifests.assignment(live.reg, "reader")
     assign = ("RoleAssignment", assigned["metadata"]["name"])
     put_user(live, over=user, deleting=True)
-    message = expect(decide_on(live, user), "WaitingForServiceAccounts", (Act.DELETE, assign))
+    message = expect(decide_on(live, user), "WaitingForServiceAccounts", (WriteOperation.DELETE, assign))
     assert "is being deleted (blocked by openstack.k-orc.cloud/" in message
     live.put(assigned, *DONE, deleting=True)
     expect(decide_on(live, user), "WaitingForServiceAccounts")
@@ -867,7 +884,7 @@ def test_deleting_a_managed_project_deletes_the_user_but_deleting_an_import_does
         live, user = Live(), account(create=create)
         put_ready_account(live, user)
         live.put(manifests.project(live.reg, user), *DONE, id_="project-0", deleting=True)
-        expect(decide_on(live, user), "WaitingForServiceAccounts", *([(Act.DELETE, USER)] if create else []))
+        expect(decide_on(live, user), "WaitingForServiceAccounts", *([(WriteOperation.DELETE, USER)] if create else []))
 
 
 def test_user_without_an_id_is_not_deleted_with_its_project() -> None:
@@ -876,7 +893,7 @@ def test_user_without_an_id_is_not_deleted_with_its_project() -> None:
     put_ready_account(live, user)
     put_user(live, *stopped(REFUSED), over=user, applied=None, id_="")
     live.put(manifests.project(live.reg, user), *DONE, id_="project-0", deleting=True)
-    assert (Act.DELETE, *USER) not in does(decide_on(live, user))
+    assert (WriteOperation.DELETE, *USER) not in does(decide_on(live, user))
 
 
 @pytest.mark.row("S26", "A15")
@@ -887,15 +904,15 @@ def test_respelled_role_is_assigned_only_after_the_old_assignment_is_gone() -> N
     now = account("member", create=True)
     role, assign = (("Role", f"{P}role-member-{eight_hex('member')}"),
                     ("RoleAssignment", f"{P}assign-member-{eight_hex('member')}"))  # fmt: skip
-    message = expect(decide_on(live, now), "WaitingForServiceAccounts", (Act.APPLY, role))
+    message = expect(decide_on(live, now), "WaitingForServiceAccounts", (WriteOperation.APPLY, role))
     assert "Role 'member'" in message
     live.put(manifests.role_import(live.reg, "member"), *DONE, id_="role-0")
     assert "assigns the same role, spelled 'Member'" in expect(decide_on(live, now), "WaitingForServiceAccounts")
     live.put(manifests.assignment(live.reg, "member"), *DONE)
-    expect(decide_on(live, now), "WaitingForServiceAccounts", (Act.DELETE, assign))
+    expect(decide_on(live, now), "WaitingForServiceAccounts", (WriteOperation.DELETE, assign))
     for former in (manifests.assignment(live.reg, "Member"), manifests.assignment(live.reg, "member")):
         live.drop(former)
-    expect(decide_on(live, now), "WaitingForServiceAccounts", (Act.APPLY, assign))
+    expect(decide_on(live, now), "WaitingForServiceAccounts", (WriteOperation.APPLY, assign))
 
 
 def test_foreign_role_import_gets_no_assignment() -> None:
@@ -916,7 +933,7 @@ def test_account_omitted_from_the_spec_has_no_status_and_waits_until_its_childre
     expect(decision, "AccountNotDeclared")
     assert decision.fields == {"account": None}
     going = decide_on(live, None, SWEEPING)
-    expect(going, "WaitingForServiceAccounts", (Act.DELETE, ("Role", "old")))
+    expect(going, "WaitingForServiceAccounts", (WriteOperation.DELETE, ("Role", "old")))
     assert going.fields == {"account": None}
 
 
@@ -926,7 +943,7 @@ def test_account_is_not_ready_until_a_removed_role_is_gone() -> None:
     put_ready_account(live)
     held = decide_on(live, CREATED, SWEEPING)
     assert "Role openstack/old to be removed" in expect(
-        held, "WaitingForServiceAccounts", (Act.DELETE, ("Role", "old"))
+        held, "WaitingForServiceAccounts", (WriteOperation.DELETE, ("Role", "old"))
     )
     assert held.fields["account"]["userID"] == USER_ID
 
@@ -940,7 +957,9 @@ def test_recreated_user_starts_at_generation_one() -> None:
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     known = STATUS.model_copy(update={"password_generation": 3, "last_password_rotation": "2026-11-30T11:59:00Z"})
     decision = decide_on(live, status=known)
-    expect(decision, "WaitingForServiceAccounts", (Act.CREATE, secret(1)), (Act.DELETE, secret(3)))
+    expect(
+        decision, "WaitingForServiceAccounts", (WriteOperation.CREATE, secret(1)), (WriteOperation.DELETE, secret(3))
+    )
     assert decision.fields["account"] == {
         "secretName": "images-credentials", "userID": "", "projectID": "project-0",
         "lastPasswordRotation": "2026-11-30T11:59:00Z",

@@ -11,10 +11,10 @@ from tests.support.registration import P, catalog
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from tests.unit.workflows.services.orders import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from workflows.api.orders.keystoneservice import Catalog
-from workflows.children.removal import Removing
+from workflows.children.removal import RemovalDecision
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.catalog import decide_catalog
-from workflows.reconcile.decision import Act, Decision
+from workflows.reconcile.decision import Decision, WriteOperation
 
 ENDPOINT_ID = "e" * 32
 URL = "https://keystone.example.com/v3"
@@ -25,12 +25,12 @@ WORKING = condition("Progressing", "True", "Progressing", "Waiting for Secret/x 
 DENIED = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 401")
 
 
-def decide_on(live: Live, entry: Catalog | None = TWO, swept: Removing = NOTHING_SWEPT) -> Decision:
+def decide_on(live: Live, entry: Catalog | None = TWO, swept: RemovalDecision = NOTHING_SWEPT) -> Decision:
     return decide_catalog(live.reg, entry, live.seen, swept)
 
 
 def expect(
-    decision: Decision, reason: str, *writes: tuple[Act, tuple[str, str]], requeue_after: float | None = 10
+    decision: Decision, reason: str, *writes: tuple[WriteOperation, tuple[str, str]], requeue_after: float | None = 10
 ) -> str:
     verdict = decision.verdict
     status = reason in ("CatalogRegistered", "CatalogNotDeclared")
@@ -53,7 +53,7 @@ def put_ready_catalog(live: Live, entry: Catalog = TWO) -> None:
 @pytest.mark.row("C02")
 def test_only_the_probe_is_created_until_it_has_an_answer() -> None:
     live = Live()
-    assert "'images'" in expect(decide_on(live), "ProbingForCollision", (Act.CREATE, PROBE))
+    assert "'images'" in expect(decide_on(live), "ProbingForCollision", (WriteOperation.CREATE, PROBE))
     for conditions in ((), (WORKING,), (DENIED,)):
         live.put(manifests.entry(live.reg, TWO).probe, *conditions)
         expect(decide_on(live), "ProbingForCollision")
@@ -74,7 +74,7 @@ def test_existing_service_is_a_collision_that_names_both_remedies(conditions: tu
     for part in ("'images'", "'image'", "spec.catalog.adopt", "serviceName"):
         assert part in message
     live.put(manifests.entry(live.reg, TWO).probe, *conditions, age=timedelta(minutes=3))
-    expect(decide_on(live), "ServiceCollision", (Act.DELETE, PROBE))
+    expect(decide_on(live), "ServiceCollision", (WriteOperation.DELETE, PROBE))
 
 
 def test_absent_service_is_claimed_then_created_and_its_probe_deleted() -> None:
@@ -82,12 +82,12 @@ def test_absent_service_is_claimed_then_created_and_its_probe_deleted() -> None:
     live.put(manifests.entry(live.reg, TWO).probe, *ABSENT)
     claim = manifests.entry(live.reg, TWO).claim
     decision = decide_on(live)
-    expect(decision, "WaitingForCatalog", (Act.CLAIM, ("Lease", claim)))
+    expect(decision, "WaitingForCatalog", (WriteOperation.CLAIM, ("Lease", claim)))
     labels = {"c5c3.io/claims": "service", "c5c3.io/claims-exactly": "true"}
     assert decision.writes[0].body["metadata"] == {"labels": labels}
     assert decision.writes[0].namespace == "openstack"
     live.claims[claim] = live.me
-    expect(decide_on(live), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
+    expect(decide_on(live), "WaitingForCatalog", (WriteOperation.APPLY, SERVICE), (WriteOperation.DELETE, PROBE))
     for holder in ("KeystoneService:team-b/images", ""):
         live.claims[claim] = holder
         assert claim in expect(decide_on(live), "ServiceCollision")
@@ -97,11 +97,11 @@ def test_adopt_skips_the_probe_and_deletes_an_existing_probe() -> None:
     entry = TWO.model_copy(update={"adopt": True})
     live = Live()
     live.claims[manifests.entry(live.reg, entry).claim] = live.me
-    expect(decide_on(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
+    expect(decide_on(live, entry), "WaitingForCatalog", (WriteOperation.APPLY, SERVICE))
     live.put(manifests.entry(live.reg, entry).probe, *DONE)
-    expect(decide_on(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
+    expect(decide_on(live, entry), "WaitingForCatalog", (WriteOperation.APPLY, SERVICE), (WriteOperation.DELETE, PROBE))
     live.put(manifests.entry(live.reg, entry).probe, *DONE, deleting=True)
-    expect(decide_on(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
+    expect(decide_on(live, entry), "WaitingForCatalog", (WriteOperation.APPLY, SERVICE))
 
 
 @pytest.mark.row("C05")
@@ -110,7 +110,7 @@ def test_own_service_makes_the_catalog_ready_and_a_leftover_probe_is_deleted() -
     put_ready_catalog(live)
     expect(decide_on(live), "CatalogRegistered")
     live.put(manifests.entry(live.reg, TWO).probe, *DONE)
-    expect(decide_on(live), "CatalogRegistered", (Act.DELETE, PROBE))
+    expect(decide_on(live), "CatalogRegistered", (WriteOperation.DELETE, PROBE))
 
 
 @pytest.mark.row("S12")
@@ -141,7 +141,9 @@ def test_endpoints_follow_the_service_once_it_is_available() -> None:
     live.put(manifests.entry(live.reg, TWO).service, WORKING)
     assert SERVICE[1] in expect(decide_on(live), "WaitingForCatalog")
     live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-0")
-    assert PUBLIC[1] in expect(decide_on(live), "WaitingForCatalog", (Act.APPLY, PUBLIC), (Act.APPLY, INTERNAL))
+    assert PUBLIC[1] in expect(
+        decide_on(live), "WaitingForCatalog", (WriteOperation.APPLY, PUBLIC), (WriteOperation.APPLY, INTERNAL)
+    )
 
 
 @pytest.mark.row("C06")
@@ -233,11 +235,11 @@ def test_changed_url_is_applied_after_the_endpoint_was_checked_by_id() -> None:
     body = manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0].model_copy(update={"url": "https://old"}))
     live.put(body, AVAILABLE, id_=ENDPOINT_ID)
     first = decide_on(live)
-    expect(first, "WaitingForCatalog", (Act.CREATE, ("Endpoint", f"{PUBLIC[1]}-probe")))
+    expect(first, "WaitingForCatalog", (WriteOperation.CREATE, ("Endpoint", f"{PUBLIC[1]}-probe")))
     assert first.writes[0].body["spec"]["import"] == {"id": ENDPOINT_ID}
     fetched = condition("Available", "True", "Success", since=NOW)
     live.put(first.writes[0].body, fetched, id_=ENDPOINT_ID, resource={"enabled": True, "url": "https://old"})
-    expect(decide_on(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
+    expect(decide_on(live), "WaitingForCatalog", (WriteOperation.APPLY, PUBLIC))
 
 
 def test_service_deleted_by_hand_has_its_endpoints_deleted_first() -> None:
@@ -245,7 +247,9 @@ def test_service_deleted_by_hand_has_its_endpoints_deleted_first() -> None:
     live = Live()
     put_ready_catalog(live)
     live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="s", deleting=True)
-    said = expect(decide_on(live), "WaitingForCatalog", (Act.DELETE, PUBLIC), (Act.DELETE, INTERNAL))
+    said = expect(
+        decide_on(live), "WaitingForCatalog", (WriteOperation.DELETE, PUBLIC), (WriteOperation.DELETE, INTERNAL)
+    )
     assert "will be recreated afterward" in said
     for each in TWO.endpoints:
         live.put(manifests.entry(live.reg, TWO).endpoint(each), *DONE, id_=ENDPOINT_ID, deleting=True)
@@ -291,24 +295,24 @@ def test_terminal_korc_error_of_a_service_without_an_id_is_cleared_only_after_a_
     live = Live()
     put_ready_catalog(live)
     live.put(manifests.entry(live.reg, TWO).service, *LATCHED)
-    expect(decide_on(live), "WaitingForCatalog", (Act.CREATE, PROBE))
+    expect(decide_on(live), "WaitingForCatalog", (WriteOperation.CREATE, PROBE))
     live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, age=timedelta(minutes=4))
-    expect(decide_on(live), "WaitingForCatalog", (Act.DELETE, PROBE))
+    expect(decide_on(live), "WaitingForCatalog", (WriteOperation.DELETE, PROBE))
     live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, age=timedelta(minutes=2))
-    expect(decide_on(live), "CatalogFailed", (Act.UNLATCH, SERVICE))
+    expect(decide_on(live), "CatalogFailed", (WriteOperation.UNLATCH, SERVICE))
     live.put(manifests.entry(live.reg, TWO).probe, *DONE, age=timedelta(minutes=2))
     expect(decide_on(live), "ServiceCollision")
     # An adopting order needs no probe.
     body = manifests.entry(live.reg, TWO).service
     live.put({**body, "metadata": {**body["metadata"], "annotations": {"c5c3.io/adopts": "true"}}}, *LATCHED)
-    expect(decide_on(live, TWO.model_copy(update={"adopt": True})), "CatalogFailed", (Act.UNLATCH, SERVICE))
+    expect(decide_on(live, TWO.model_copy(update={"adopt": True})), "CatalogFailed", (WriteOperation.UNLATCH, SERVICE))
 
 
 def test_terminal_korc_error_of_an_endpoint_is_cleared() -> None:
     live = Live()
     put_ready_catalog(live)
     live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *LATCHED)
-    assert REFUSED in expect(decide_on(live), "CatalogFailed", (Act.UNLATCH, PUBLIC))
+    assert REFUSED in expect(decide_on(live), "CatalogFailed", (WriteOperation.UNLATCH, PUBLIC))
 
 
 # -- removed blocks ---------------------------------------------------------------------------------------------
@@ -321,7 +325,7 @@ def test_catalog_omitted_from_the_spec_has_a_true_condition_once_its_children_ar
     expect(decision, "CatalogNotDeclared")
     assert decision.fields == {"catalog": None}
     going = decide_on(live, None, SWEEPING)
-    message = expect(going, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
+    message = expect(going, "WaitingForCatalog", (WriteOperation.DELETE, ("Role", "old")))
     assert "Role openstack/old to be removed" in message
     assert going.fields == {"catalog": None}
     assert going.linger
@@ -332,10 +336,12 @@ def test_pending_removal_keeps_the_condition_false_but_does_not_hide_errors() ->
     live = Live()
     put_ready_catalog(live)
     held = decide_on(live, TWO, SWEEPING)
-    expect(held, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
+    expect(held, "WaitingForCatalog", (WriteOperation.DELETE, ("Role", "old")))
     assert held.fields["catalog"]["serviceID"] == "service-0"
     live.put(manifests.entry(live.reg, TWO).service, *stopped(conflict("no right")), id_="s")
-    assert "no right" in expect(decide_on(live, TWO, SWEEPING), "CatalogFailed", (Act.DELETE, ("Role", "old")))
+    assert "no right" in expect(
+        decide_on(live, TWO, SWEEPING), "CatalogFailed", (WriteOperation.DELETE, ("Role", "old"))
+    )
 
 
 # -- resources re-created in Keystone -----------------------------------------------------------------------------
@@ -358,7 +364,7 @@ def test_endpoint_with_a_stale_service_id_is_deleted_and_recreated() -> None:
         manifests.entry(live.reg, TWO).endpoint(internal), *DONE, id_=ENDPOINT_ID, resource={"serviceID": "service-1"}
     )
     decision = decide_on(live)
-    message = expect(decision, "WaitingForCatalog", (Act.DELETE, PUBLIC))
+    message = expect(decision, "WaitingForCatalog", (WriteOperation.DELETE, PUBLIC))
     for part in ("serviceID service-0", f"Service openstack/{P}service now has ID service-1", "recreated"):
         assert part in message
     assert decision.linger
@@ -371,7 +377,7 @@ def test_endpoint_with_a_stale_service_id_is_deleted_and_recreated() -> None:
     )
     expect(decide_on(live), "WaitingForCatalog")
     live.drop(manifests.entry(live.reg, TWO).endpoint(public))
-    expect(decide_on(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
+    expect(decide_on(live), "WaitingForCatalog", (WriteOperation.APPLY, PUBLIC))
     live.put(
         manifests.entry(live.reg, TWO).endpoint(public), *DONE, id_=ENDPOINT_ID, resource={"serviceID": "service-1"}
     )

@@ -19,7 +19,7 @@ from workflows.keystoneservice.accounts.account import decide_account
 from workflows.keystoneservice.catalog import decide_catalog
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.identity import FormerIdentity
-from workflows.reconcile.decision import Act, Decision
+from workflows.reconcile.decision import Decision, WriteOperation
 
 ENTRY = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
 USER = account("reader", create=True)
@@ -88,15 +88,15 @@ def test_renamed_user_is_deleted_with_its_passwords_and_roles_before_the_new_one
     assert decision.verdict.reason == "WaitingForServiceAccounts"
     assert "user 'images'" in decision.verdict.message
     assert does(decision) == [
-        (Act.DELETE, "Secret", f"{P}password-v1"),
-        (Act.DELETE, "RoleAssignment", ASSIGNMENT),
-        (Act.DELETE, "User", f"{P}user"),
+        (WriteOperation.DELETE, "Secret", f"{P}password-v1"),
+        (WriteOperation.DELETE, "RoleAssignment", ASSIGNMENT),
+        (WriteOperation.DELETE, "User", f"{P}user"),
     ]
     assert decision.fields == {"account": {"secretName": "images-credentials", "userID": "", "projectID": ""}}
     for body in (delivery.password_secret(live.reg, 1), manifests.assignment(live.reg, "reader"),
                  manifests.user(live.reg, USER, 1, None)):  # fmt: skip
         live.drop(body)
-    assert (Act.CREATE, "User", f"{P}user-probe") in does(decide_on(live, new, held()))
+    assert (WriteOperation.CREATE, "User", f"{P}user-probe") in does(decide_on(live, new, held()))
 
 
 @pytest.mark.row("S13")
@@ -132,7 +132,7 @@ def test_changed_service_is_deleted_along_with_its_endpoints() -> None:
         decision = decide_catalog(live.reg, new, live.seen, swept, gone.description)
         assert decision.verdict.reason == "WaitingForCatalog"
         assert "service 'images' of type 'image'" in decision.verdict.message
-        assert {(act, name) for act, _, name in does(decision)} == {(Act.DELETE, f"{P}endpoint-public")}
+        assert {(act, name) for act, _, name in does(decision)} == {(WriteOperation.DELETE, f"{P}endpoint-public")}
         assert any(f"{P}service to be deleted" in each for each in swept.left)
         assert decision.fields["catalog"]["serviceID"] == ""
 

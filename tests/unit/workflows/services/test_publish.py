@@ -19,9 +19,9 @@ from workflows.keystoneservice import manifests
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.delivering.publish import LoginContent, decide_publish
 from workflows.keystoneservice.legacy import DEFERRED
-from workflows.reconcile.decision import Act, Decision
-from workflows.reconcile.inherited import Inherited
-from workflows.reconcile.observed import Key, fingerprint
+from workflows.reconcile.decision import Decision, WriteOperation
+from workflows.reconcile.inherited import InheritedMetadata
+from workflows.reconcile.observed import ObjectKey, fingerprint
 
 READY = condition("Ready", "True", "Synced", "", generation=None)
 ONE, TWO = "1" * 64, "2" * 64
@@ -40,7 +40,7 @@ def decide_on(live: Live, what: LoginContent | None = None, generation: int = 1)
     return decide_publish(live.reg, generation, what or content(), live.seen)
 
 
-def expect(decision: Decision, reason: str, *writes: tuple[Act, tuple[str, str]]) -> str:
+def expect(decision: Decision, reason: str, *writes: tuple[WriteOperation, tuple[str, str]]) -> str:
     verdict = decision.verdict
     assert (verdict.type, verdict.status, verdict.reason) == (
         "AccountReady", reason == "AccountProvisioned", reason,
@@ -49,7 +49,7 @@ def expect(decision: Decision, reason: str, *writes: tuple[Act, tuple[str, str]]
     return verdict.message
 
 
-def waits(decision: Decision, *writes: tuple[Act, tuple[str, str]]) -> str:
+def waits(decision: Decision, *writes: tuple[WriteOperation, tuple[str, str]]) -> str:
     message = expect(decision, "WaitingForServiceAccounts", *writes)
     assert (decision.verdict.requeue_after, decision.linger) == (10, True)
     return message
@@ -86,9 +86,9 @@ def put_delivery(live: Live) -> None:
 @pytest.mark.row("A18")
 def test_source_secret_push_secret_and_external_secret_are_written_in_sequence() -> None:
     live = Live()
-    waits(decide_on(live), (Act.APPLY, SOURCE))
+    waits(decide_on(live), (WriteOperation.APPLY, SOURCE))
     put_source(live)
-    waits(decide_on(live), (Act.APPLY, PUSH))
+    waits(decide_on(live), (WriteOperation.APPLY, PUSH))
     for conditions in ((condition("Ready", "False", "Errored", "sealed", generation=None),), ()):
         put_push(live, *(conditions or (condition("Ready", "Unknown", generation=None),)), synced="")
         waits(decide_on(live))
@@ -96,7 +96,7 @@ def test_source_secret_push_secret_and_external_secret_are_written_in_sequence()
     waits(decide_on(live))
     put_push(live)
     decision = decide_on(live)
-    waits(decision, (Act.APPLY, FETCH))
+    waits(decision, (WriteOperation.APPLY, FETCH))
     assert decision.writes[0].body["metadata"]["annotations"] == {delivery.FORCE_SYNC: f"{ONE}/1-a"}
     put_fetch(live)
     assert "does not exist yet" in waits(decide_on(live))
@@ -126,15 +126,15 @@ def test_push_secret_stuck_on_a_deleted_source_is_recreated() -> None:
     gone = condition("Ready", "False", "SourceDeleted", "source secret deleted", generation=None)
     put_push(live, gone)
     live.drop(delivery.source_secret(live.reg))
-    waits(decide_on(live), (Act.APPLY, SOURCE))
+    waits(decide_on(live), (WriteOperation.APPLY, SOURCE))
     put_source(live)
     decision = decide_on(live)
-    assert "source secret deleted" in waits(decision, (Act.DELETE, PUSH))
+    assert "source secret deleted" in waits(decision, (WriteOperation.DELETE, PUSH))
     assert decision.writes[0].exact, "one that has pushed since has a key in OpenBao, which would go along"
     put_push(live, gone, deleting=True)
     waits(decide_on(live))
     live.drop(delivery.push_secret(live.reg, ONE))
-    waits(decide_on(live), (Act.APPLY, PUSH))
+    waits(decide_on(live), (WriteOperation.APPLY, PUSH))
     # No other reason justifies removing a key from OpenBao, nor does this reason on a successful push.
     for status, reason in (("False", "Errored"), ("Unknown", "SourceDeleted")):
         put_push(live, condition("Ready", status, reason, "", generation=None))
@@ -155,15 +155,15 @@ def test_publishing_waits_for_a_missing_password_secret() -> None:
 def test_rotated_password_is_pushed_and_fetched_before_the_account_is_ready() -> None:
     live, new = Live(), content("two", TWO)
     put_delivery(live)
-    waits(decide_on(live, new), (Act.APPLY, SOURCE))
+    waits(decide_on(live, new), (WriteOperation.APPLY, SOURCE))
     put_source(live, new)
-    waits(decide_on(live, new), (Act.APPLY, PUSH))
+    waits(decide_on(live, new), (WriteOperation.APPLY, PUSH))
     # Still Ready from the previous push.
     put_push(live, digest=TWO, synced="1-a")
     assert "has not pushed" in waits(decide_on(live, new))
     put_push(live, digest=TWO, synced="1-b")
     decision = decide_on(live, new)
-    waits(decision, (Act.APPLY, FETCH))
+    waits(decision, (WriteOperation.APPLY, FETCH))
     assert decision.writes[0].body["metadata"]["annotations"] == {delivery.FORCE_SYNC: f"{TWO}/1-b"}
     put_fetch(live, f"{TWO}/1-b")
     assert "does not contain the current credential" in waits(decide_on(live, new))
@@ -175,7 +175,7 @@ def test_repeated_push_of_the_same_content_makes_the_external_secret_sync_again(
     live = Live()
     put_delivery(live)
     put_push(live, synced="1-z")
-    waits(decide_on(live), (Act.APPLY, FETCH))
+    waits(decide_on(live), (WriteOperation.APPLY, FETCH))
 
 
 def test_keystones_ca_is_delivered_and_renewed() -> None:
@@ -183,12 +183,12 @@ def test_keystones_ca_is_delivered_and_renewed() -> None:
     put_delivery(live)
     private = content()
     private = private.model_copy(update={"source": {**private.source, "cacert": fingerprint(b"CA-1")}, "digest": TWO})
-    waits(decide_on(live, private), (Act.APPLY, SOURCE))
+    waits(decide_on(live, private), (WriteOperation.APPLY, SOURCE))
     put_source(live, private)
-    waits(decide_on(live, private), (Act.APPLY, PUSH))
+    waits(decide_on(live, private), (WriteOperation.APPLY, PUSH))
     put_push(live, digest=TWO, synced="1-b")
     decision = decide_on(live, private)
-    waits(decision, (Act.APPLY, FETCH))
+    waits(decision, (WriteOperation.APPLY, FETCH))
     assert decision.writes[0].body["spec"]["data"][-1]["secretKey"] == "cacert"
     live.put(delivery.external_secret(live.reg, TWO, "1-b", ("password", "clouds.yaml", "cacert")), READY)
     waits(decide_on(live, private))
@@ -235,11 +235,11 @@ def test_outdated_owner_references_are_fixed_with_one_write_each(labelled: bool)
     before = [{**OWNER, "apiVersion": "c5c3.io/v1alpha1", "blockOwnerDeletion": True}]
     for put, what in ((put_source, SOURCE), (put_push, PUSH), (put_fetch, FETCH)):
         put(live, **({} if what == SOURCE else marks))
-        child = live.children[Key(KINDS[what[0]], "team-a", what[1])]
+        child = live.children[ObjectKey(KINDS[what[0]], "team-a", what[1])]
         old = child.metadata.model_copy(update={"owner_references": tuple(before)})
-        live.children[Key(KINDS[what[0]], "team-a", what[1])] = child.model_copy(update={"metadata": old})
+        live.children[ObjectKey(KINDS[what[0]], "team-a", what[1])] = child.model_copy(update={"metadata": old})
         decision = decide_on(live)
-        waits(decision, (Act.APPLY, what))
+        waits(decision, (WriteOperation.APPLY, what))
         written = decision.writes[0].body["metadata"]
         assert [each["kind"] for each in written["ownerReferences"]] == ["KeystoneService", "Namespace"]
         assert ("labels" in written) == (labelled or what == SOURCE)
@@ -254,7 +254,7 @@ def test_restored_delivered_secret_with_our_labels_is_accepted() -> None:
     live.drop(delivery.external_secret(live.reg, ONE, "1-a"))
     meta = {"name": "images-credentials", "namespace": "team-a", "labels": manifests.labels(live.reg.ref)}
     live.put({"kind": SECRET, "metadata": meta})
-    waits(decide_on(live), (Act.APPLY, FETCH))
+    waits(decide_on(live), (WriteOperation.APPLY, FETCH))
 
 
 @pytest.mark.row("S12")
@@ -300,7 +300,7 @@ def test_missing_or_changed_owner_reference_is_rewritten() -> None:
     body = delivery.push_secret(live.reg, ONE)
     for owners in ([], [{**OWNER, "uid": "u-0"}]):
         live.put({**body, "metadata": {**body["metadata"], "ownerReferences": owners}}, READY, synced="1-a")
-        waits(decide_on(live), (Act.APPLY, PUSH))
+        waits(decide_on(live), (WriteOperation.APPLY, PUSH))
 
 
 @pytest.mark.row("S12")
@@ -318,7 +318,7 @@ def test_foreign_secret_with_the_delivered_name_gets_no_external_secret() -> Non
         expect(decide_on(live), "ServiceAccountError")
     owner = {"kind": "ExternalSecret", "name": "images-credentials"}
     live.put({"kind": SECRET, "metadata": {**meta, "ownerReferences": [owner]}})
-    waits(decide_on(live), (Act.APPLY, FETCH))
+    waits(decide_on(live), (WriteOperation.APPLY, FETCH))
 
 
 @pytest.mark.parametrize(("age", "fetched", "repeats"), [(11, "1-a", True), (1, "1-a", False), (11, "0-a", False)])
@@ -326,41 +326,41 @@ def test_a_stale_fetch_is_repeated_once_after_a_pause(age: int, fetched: str, re
     live, at = Live(), (NOW - timedelta(seconds=age)).isoformat()
     put_delivery(live)
     put_consumer(live, "stale", annotations={delivery.FORCE_SYNC: f"{ONE}/{fetched}"})
-    external = live.children[name := Key(EXTERNAL_SECRET, "team-a", "images-credentials")]
+    external = live.children[name := ObjectKey(EXTERNAL_SECRET, "team-a", "images-credentials")]
     live.children[name] = external.model_copy(
         update={"status": external.status.model_copy(update={"refresh_time": at})}
     )
-    waits(decide_on(live), *([(Act.PATCH, PUSH)] if repeats else []))
+    waits(decide_on(live), *([(WriteOperation.PATCH, PUSH)] if repeats else []))
     put_push(live, annotations={delivery.PUSH_AGAIN: at})
     waits(decide_on(live))
     put_push(live, synced="1-b")
-    waits(decide_on(live), (Act.APPLY, FETCH))
+    waits(decide_on(live), (WriteOperation.APPLY, FETCH))
 
 
 def test_changed_order_labels_resync_the_external_secret_except_right_after_an_upgrade() -> None:
     live = Live()
     put_delivery(live)
-    source = live.children[name := Key(SECRET, "team-a", f"{P}source")]
+    source = live.children[name := ObjectKey(SECRET, "team-a", f"{P}source")]
     old = source.metadata.model_copy(update={"owner_references": ({**OWNER, "blockOwnerDeletion": True},)})
     live.children[name] = source.model_copy(update={"metadata": old})
 
     def labelled(value: str) -> Decision:
-        live.reg = replace(live.reg, inherited=Inherited(labels={"cost-center": value}))
+        live.reg = replace(live.reg, inherited=InheritedMetadata(labels={"cost-center": value}))
         (write,) = decide_on(live).writes
         assert (write.kind, write.body["metadata"]["labels"]["cost-center"]) == (SECRET, value)
         live.put(write.body, data=content().source)
         return decide_on(live)
 
     expect(labelled("7"), "AccountProvisioned")
-    waits(labelled("8"), (Act.APPLY, FETCH))
+    waits(labelled("8"), (WriteOperation.APPLY, FETCH))
 
 
 def test_explicit_annotations_are_not_deferred_after_an_upgrade_and_are_awaited_on_the_secret() -> None:
     live = Live()
     put_delivery(live)
-    inherited = Inherited(labels={"team": "a"})
+    inherited = InheritedMetadata(labels={"team": "a"})
     live.reg = replace(live.reg, inherited=inherited, explicit=SecretMetadata(annotations={"note": "{{ x }}"}))
-    source = Inherited(annotations={DEFERRED: inherited.digest}).onto(decide_on(live).writes[0].body)
+    source = InheritedMetadata(annotations={DEFERRED: inherited.digest}).onto(decide_on(live).writes[0].body)
     live.put(source, data=content().source)
     (write,) = decide_on(live).writes
     assert write.body["metadata"]["annotations"]["note"] == "{{ x }}"
@@ -377,7 +377,9 @@ def test_keys_of_deployment_tools_are_not_inherited() -> None:
         "kubectl.kubernetes.io/last-applied-configuration", "kapp.k14s.io/app", "c5c3.io/keystoneservice-name",
     )  # fmt: skip
     keys = kept | dict.fromkeys(tracking, "x")
-    assert Inherited.of({"labels": keys, "annotations": keys}) == Inherited(labels=kept, annotations=kept)
+    assert InheritedMetadata.of({"labels": keys, "annotations": keys}) == InheritedMetadata(
+        labels=kept, annotations=kept
+    )
 
 
 def test_a_delivered_account_is_ready_until_its_password_expires() -> None:

@@ -21,13 +21,13 @@ from workflows.api.kinds import (
     PUSH_SECRET,
 )
 from workflows.api.orders.keystoneservice import Account, Catalog
-from workflows.children.removal import Removing, decide_removal
+from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.delivery.removal import overdue_pushes
 from workflows.keystoneservice import manifests, sweep
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.kind import KIND
-from workflows.reconcile.decision import Act
-from workflows.reconcile.observed import Key, Seen
+from workflows.reconcile.decision import WriteOperation
+from workflows.reconcile.observed import ObjectKey, Observed
 
 KINDS = tuple(
     dict.fromkeys(each.resource.kind for each in KIND.children if each.resource != KORC_APPLICATION_CREDENTIAL)
@@ -48,13 +48,13 @@ def all_children() -> Live:
     return live
 
 
-def removal(live: Live, *, gone: bool = False, since: datetime | None = None) -> Removing:
+def removal(live: Live, *, gone: bool = False, since: datetime | None = None) -> RemovalDecision:
     marks = manifests.marks(live.reg.ref, live.reg.uid)
     over = None if gone else plane()
     return once_proved(lambda seen: decide_removal(sweep.ALL, marks, over, seen, since=since), live.seen)
 
 
-def swept(live: Live, entry: Catalog | None, user: Account | None) -> Removing:
+def swept(live: Live, entry: Catalog | None, user: Account | None) -> RemovalDecision:
     marks, declared = manifests.marks(live.reg.ref, live.reg.uid), spec(entry, user)
     keeps = sweep.keeps(live.reg.ref, declared)
     return once_proved(lambda seen: decide_removal(sweep.ALL, marks, plane(), seen, keeps), live.seen)
@@ -64,7 +64,7 @@ def swept(live: Live, entry: Catalog | None, user: Account | None) -> Removing:
 @pytest.mark.parametrize("gone", [False, True])
 def test_dependents_are_deleted_first_and_managed_children_before_probes(gone: bool) -> None:
     found = removal(all_children(), gone=gone)
-    kinds = [kind for act, kind, _ in does(found) if act is Act.DELETE]
+    kinds = [kind for act, kind, _ in does(found) if act is WriteOperation.DELETE]
     assert list(dict.fromkeys(kinds)) == list(KINDS)
     assert kinds == sorted(kinds, key=KINDS.index)
     names = [name for _, _, name in does(found)]
@@ -86,7 +86,7 @@ def test_cleanup_deletes_only_undeclared_children_that_have_our_labels_and_name_
         live.put(body, *DONE, labels=labels)
     assert does(swept(live, *FULL)) == []
     less = swept(live, ENTRY.model_copy(update={"endpoints": ENTRY.endpoints[:1]}), USER)
-    assert does(less) == [(Act.DELETE, "Endpoint", f"{P}endpoint-admin")]
+    assert does(less) == [(WriteOperation.DELETE, "Endpoint", f"{P}endpoint-admin")]
 
 
 @pytest.mark.row("S13")
@@ -95,7 +95,7 @@ def test_removing_catalog_or_account_deletes_all_its_children_and_keeps_those_of
     assert {kind for _, kind, _ in does(swept(live, None, USER))} == {"Endpoint", "Service", "Region"}
     account = does(swept(live, ENTRY, None))
     assert {kind for _, kind, _ in account} == set(KINDS) - {"Endpoint", "Service", "Region"}
-    assert (Act.DELETE, "Secret", delivery.password_name(live.reg.ref, 1)) in account
+    assert (WriteOperation.DELETE, "Secret", delivery.password_name(live.reg.ref, 1)) in account
 
 
 @pytest.mark.parametrize("kind", ["Service", "User", "Project"])
@@ -107,7 +107,7 @@ def test_child_without_an_id_is_deleted_or_detached_according_to_its_probe(kind:
     probe = next(b for b in everything(live.reg, FULL) if b["metadata"]["name"] == f"{name}-probe")
     live.drop(probe)
     (asked,) = [write for write in removal(live).writes if write.name in (name, f"{name}-probe")]
-    assert (asked.act, asked.name) == (Act.CREATE, f"{name}-probe")
+    assert (asked.act, asked.name) == (WriteOperation.CREATE, f"{name}-probe")
     assert asked.body["spec"] == probe["spec"], "the probe asks for what the child would have become"
     assert asked.body["metadata"]["labels"] == manifests.labels(live.reg.ref)
     # The probe runs even if the block is no longer declared, and is not swept until it has a result.
@@ -120,10 +120,10 @@ def test_child_without_an_id_is_deleted_or_detached_according_to_its_probe(kind:
         assert any(f"{name} to be deleted" in left for left in found.left)
     live.put(probe, *ABSENT, age=timedelta(minutes=1))
     acts = [(write.act, write.name) for write in removal(live).writes if write.name in (name, f"{name}-probe")]
-    assert acts == [(Act.DELETE, name), (Act.DELETE, f"{name}-probe")]
+    assert acts == [(WriteOperation.DELETE, name), (WriteOperation.DELETE, f"{name}-probe")]
     live.put(probe, *DONE, age=timedelta(minutes=1))
     acts = [(write.act, write.name) for write in removal(live).writes if write.name in (name, f"{name}-probe")]
-    assert acts == [(Act.DETACH, name)]
+    assert acts == [(WriteOperation.DETACH, name)]
 
 
 @pytest.mark.row("S29")
@@ -133,8 +133,8 @@ def test_probe_result_from_before_the_deletion_is_not_trusted() -> None:
     user, probe = manifests.user(live.reg, USER, 1, "1"), manifests.user_probe(live.reg, USER)
     live.put(user, *LATCHED, finalizers=("openstack.k-orc.cloud/user",))
     live.put(probe, *ABSENT, age=timedelta(seconds=7))
-    assert does(removal(live, since=NOW - timedelta(seconds=8)))[0] == (Act.DELETE, "User", f"{P}user")
-    assert does(removal(live, since=NOW - timedelta(seconds=6))) == [(Act.DELETE, "User", f"{P}user-probe")]
+    assert does(removal(live, since=NOW - timedelta(seconds=8)))[0] == (WriteOperation.DELETE, "User", f"{P}user")
+    assert does(removal(live, since=NOW - timedelta(seconds=6))) == [(WriteOperation.DELETE, "User", f"{P}user-probe")]
 
 
 @pytest.mark.parametrize("kind", ["Endpoint", "RoleAssignment"])
@@ -143,7 +143,7 @@ def test_endpoints_and_role_assignments_without_an_id_are_deleted_without_a_prob
     for body in everything(live.reg, FULL):
         if body["kind"].kind == kind:
             live.put(body, *LATCHED, finalizers=(f"openstack.k-orc.cloud/{kind.lower()}",))
-    assert {act for act, each, _ in does(removal(live)) if each == kind} == {Act.DELETE}
+    assert {act for act, each, _ in does(removal(live)) if each == kind} == {WriteOperation.DELETE}
 
 
 @pytest.mark.parametrize("kind", ["User", "Endpoint", "RoleAssignment"])
@@ -153,18 +153,18 @@ def test_child_without_korcs_finalizer_is_deleted_only_after_korc_has_set_it_aga
     body = next(b for b in everything(live.reg, FULL) if b["kind"].kind == kind and "resource" in b["spec"])
     name, id_ = body["metadata"]["name"], "" if kind == "RoleAssignment" else "x"
 
-    def acts(*, gone: bool = False) -> list[Act]:
+    def acts(*, gone: bool = False) -> list[WriteOperation]:
         return [write.act for write in removal(live, gone=gone).writes if write.name == name]
 
     live.put(body, *DONE, id_=id_, finalizers=())
-    assert acts() == [Act.UNLATCH]
+    assert acts() == [WriteOperation.UNLATCH]
     assert any(f"{name} to be deleted" in left for left in removal(live).left)
     if id_:
-        assert acts(gone=True) == [Act.DELETE], "nobody is there who could take it back"
+        assert acts(gone=True) == [WriteOperation.DELETE], "nobody is there who could take it back"
     live.put(body, AVAILABLE, id_=id_, finalizers=())
     assert acts() == [], "it is K-ORC's turn"
     live.put(body, *DONE, id_=id_)
-    assert acts() == [Act.DELETE]
+    assert acts() == [WriteOperation.DELETE]
 
 
 @pytest.mark.parametrize("deleting", [False, True])
@@ -174,16 +174,16 @@ def test_child_that_points_at_a_foreign_resource_is_detached_first(deleting: boo
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=(), recorded=False)
     seen = replace(live.seen, ids={KORC_PROJECT: "y"})
     found = decide_removal(sweep.ALL, manifests.marks(live.reg.ref, live.reg.uid), plane(), seen)
-    assert next(write.act for write in found.writes if write.name == name) is Act.DETACH
+    assert next(write.act for write in found.writes if write.name == name) is WriteOperation.DETACH
 
 
 def set_by(live: Live, kind: str, name: str, manager: str) -> None:
     """The child's finalizers as this field manager has set them."""
-    child = live.children[Key(kind, "openstack", name)]
+    child = live.children[ObjectKey(kind, "openstack", name)]
     fields: dict[str, Any] = {f'v:"{each}"': {} for each in child.metadata.finalizers}
     managed = ({"manager": manager, "fieldsV1": {"f:metadata": {"f:finalizers": fields}}},)
     meta = child.metadata.model_copy(update={"managed_fields": managed})
-    live.children[Key(kind, "openstack", name)] = child.model_copy(update={"metadata": meta})
+    live.children[ObjectKey(kind, "openstack", name)] = child.model_copy(update={"metadata": meta})
 
 
 def test_finalizers_set_by_a_restore_are_removed_before_the_deletion() -> None:
@@ -191,18 +191,18 @@ def test_finalizers_set_by_a_restore_are_removed_before_the_deletion() -> None:
     live, name = all_children(), f"{P}project"
     guards = ("openstack.k-orc.cloud/project", "openstack.k-orc.cloud/user", "example.org/theirs")
 
-    def first(**more: Any) -> list[tuple[Act, dict[str, object]]]:
+    def first(**more: Any) -> list[tuple[WriteOperation, dict[str, object]]]:
         return [
             (write.act, write.body.get("metadata", {})) for write in removal(live, **more).writes if write.name == name
         ]
 
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=guards)
     set_by(live, KORC_PROJECT, name, "openstack.k-orc.cloud/projectcontroller/finalizer")
-    assert [act for act, _ in first()] == [Act.DELETE]
+    assert [act for act, _ in first()] == [WriteOperation.DELETE]
     set_by(live, KORC_PROJECT, name, "kubectl-create")
-    assert first() == [(Act.PATCH, {"finalizers": ["example.org/theirs"]})]
+    assert first() == [(WriteOperation.PATCH, {"finalizers": ["example.org/theirs"]})]
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=guards[2:])
-    assert [act for act, _ in first()] == [Act.UNLATCH], "K-ORC puts its own on again"
+    assert [act for act, _ in first()] == [WriteOperation.UNLATCH], "K-ORC puts its own on again"
 
 
 def test_terminating_child_with_a_restored_finalizer_names_who_set_it() -> None:
@@ -229,8 +229,10 @@ def test_remaining_children_are_reported_with_what_holds_them() -> None:
     assert "K-ORC" not in said
 
 
-def stranded(live: Live, names: tuple[str, ...]) -> Seen:
-    return replace(live.seen, stranded=frozenset(Key(PUSH_SECRET, live.reg.ref.namespace, name) for name in names))
+def stranded(live: Live, names: tuple[str, ...]) -> Observed:
+    return replace(
+        live.seen, stranded=frozenset(ObjectKey(PUSH_SECRET, live.reg.ref.namespace, name) for name in names)
+    )
 
 
 def pushed(*, seconds: float | None, policy: str = "Delete", message: str = "") -> Live:
@@ -242,7 +244,7 @@ def pushed(*, seconds: float | None, policy: str = "Delete", message: str = "") 
     made = live.put(push, ready, deleting=seconds is not None, finalizers=("eso",))
     if seconds is not None:
         meta = made.metadata.model_copy(update={"deletion_timestamp": NOW - timedelta(seconds=seconds)})
-        live.children[Key(PUSH_SECRET, meta.namespace, meta.name)] = made.model_copy(update={"metadata": meta})
+        live.children[ObjectKey(PUSH_SECRET, meta.namespace, meta.name)] = made.model_copy(update={"metadata": meta})
     return live
 
 
@@ -251,14 +253,14 @@ def test_push_secret_is_detached_only_if_its_store_is_confirmed_gone() -> None:
     message = 'could not get secrets client for store s: SecretStore: cannot get Secret "tls": not found'
     backup = f"{P}backup"
 
-    def acts(live: Live, *lost: str) -> list[Act]:
+    def acts(live: Live, *lost: str) -> list[WriteOperation]:
         marks = manifests.marks(live.reg.ref, live.reg.uid)
         found = decide_removal(sweep.ALL, marks, plane(), stranded(live, lost))
         assert any(message in left for left in found.left), "someone can see why"
         return [act for act, kind, _ in does(found) if kind == "PushSecret"]
 
     assert acts(pushed(seconds=3600, message=message)) == []
-    assert acts(pushed(seconds=3600, message=message), backup) == [Act.DETACH]
+    assert acts(pushed(seconds=3600, message=message), backup) == [WriteOperation.DETACH]
     assert acts(pushed(seconds=3600, policy="None", message=message), backup) == [], "once is enough"
 
 
@@ -278,14 +280,14 @@ def test_push_secret_counts_as_overdue_after_30_seconds_of_deletion() -> None:
 def test_without_a_plane_only_push_secrets_whose_store_is_gone_are_detached() -> None:
     """External Secrets removes the rest itself, even after the order is released."""
 
-    def acts(live: Live, *lost: str) -> list[tuple[Act, str, str]]:
+    def acts(live: Live, *lost: str) -> list[tuple[WriteOperation, str, str]]:
         return [
             each
             for each in does(decide_removal(sweep.ALL, live.reg.marks, None, stranded(live, lost)))
-            if each[0] is Act.DETACH
+            if each[0] is WriteOperation.DETACH
         ]
 
     assert acts(pushed(seconds=1)) == []
-    assert acts(pushed(seconds=1), f"{P}backup") == [(Act.DETACH, "PushSecret", f"{P}backup")]
+    assert acts(pushed(seconds=1), f"{P}backup") == [(WriteOperation.DETACH, "PushSecret", f"{P}backup")]
     assert acts(pushed(seconds=1, policy="None"), f"{P}backup") == [], "once is enough"
     assert acts(pushed(seconds=None), f"{P}backup") == []

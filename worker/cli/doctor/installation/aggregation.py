@@ -11,7 +11,7 @@ from shlex import quote
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.doctor.check import Check, ok, skip, warn
-from worker.cli.doctor.installation.rights import AREA
+from worker.cli.doctor.installation.permissions import AREA
 from workflows.api.kinds import KORC_GROUP, Kind
 
 CLUSTER_ROLE = Kind("rbac.authorization.k8s.io", "v1", "clusterroles", "ClusterRole")

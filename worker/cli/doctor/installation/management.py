@@ -11,11 +11,11 @@ from collections.abc import Sequence
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.checks import renewal
+from worker.cli.clients import CommandLineSettings
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, warn
 from worker.cli.doctor.installation import definitions, reinstall
 from worker.cli.doctor.orders import ready_orders, systems
 from worker.cli.orders import Order
-from worker.cli.reach import CommandLineSettings
 from worker.cli.reads import in_batches
 from worker.runtime import installation
 from workflows.api.controlplane import ControlPlane

@@ -9,8 +9,8 @@ from temporalio.api.workflowservice.v1 import DescribeNamespaceRequest
 from temporalio.client import Client
 from temporalio.service import RPCError
 
+from worker.cli.clients import CliClients, CommandLineSettings
 from worker.cli.doctor.check import Check, skip
-from worker.cli.reach import CommandLineSettings, Reach
 from worker.runtime.installation import Installation
 from worker.runtime.temporal import TemporalUnusable
 from worker.settings import TEMPORAL_LOGIN
@@ -18,7 +18,7 @@ from worker.settings import TEMPORAL_LOGIN
 _WITHOUT_LOGIN = dict.fromkeys(TEMPORAL_LOGIN) | {"temporal_tls": False}
 
 
-async def find(reach: Reach, run: Installation) -> tuple[Client, CommandLineSettings] | None:
+async def find(reach: CliClients, run: Installation) -> tuple[Client, CommandLineSettings] | None:
     """Returns a client and the settings for the Temporal of `c5c3-orders run`, or None if it cannot be reached.
 
     It tries the address in the watcher's Lease, and then the user's address, which may be a forwarded port.
@@ -31,7 +31,7 @@ async def find(reach: Reach, run: Installation) -> tuple[Client, CommandLineSett
         place = {"temporal_address": address, "temporal_namespace": run.temporal_namespace}
         settings = reach.settings.model_copy(update=_WITHOUT_LOGIN | place)
         with suppress(TemporalUnusable, RPCError):
-            client = await Reach(reach.registry, settings, None, None).temporal()
+            client = await CliClients(reach.registry, settings, None, None).temporal()
             request = DescribeNamespaceRequest(namespace=client.namespace)
             described = await client.workflow_service.describe_namespace(request, timeout=timedelta(seconds=10))
             if described.namespace_info.id == run.temporal_namespace_id:

@@ -13,12 +13,12 @@ from contextlib import suppress
 from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster
-from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from worker.cli import orders
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, fail, guarded, ok, warn
-from worker.cli.doctor.installation import management, rights
-from worker.cli.orders import Listed
+from worker.cli.doctor.installation import management, permissions
+from worker.cli.orders import OrderList
 from worker.cli.reads import in_batches, planes_of
 from worker.runtime.installation import Installation
 from workflows.api.controlplane import ControlPlane
@@ -45,7 +45,7 @@ async def checks(clusters: Clusters, registry: Registry, installed: Installation
     return [check for result in results for check in result]
 
 
-def served_once(listed: Listed, names: Sequence[str]) -> tuple[Listed, list[Check]]:
+def served_once(listed: OrderList, names: Sequence[str]) -> tuple[OrderList, list[Check]]:
     """Removes duplicate orders of clusters that are registered twice, and reports those clusters.
 
     names  the registered clusters, oldest first; an order is served under the oldest name
@@ -70,8 +70,8 @@ async def _check_cluster(
     try:
         cluster = await clusters.get(name)
         served = await orders.served_in(clusters, name)
-        caller = await rights.caller(cluster)
-    except (Unregistered, BadKubeconfig) as error:
+        caller = await permissions.caller(cluster)
+    except (UnregisteredCluster, BadKubeconfig) as error:
         return [fail(AREA, f"{name} cannot be used: {error}", "correct the Secret that registers the cluster")]
     except ClusterError as error:
         if error.status == 401:
@@ -108,7 +108,7 @@ async def _check_cluster(
         if None not in served and namespace not in served
     ]
     if live or keystones:
-        checks += await rights.on_target(AREA, cluster, live, list(keystones))
+        checks += await permissions.on_target(AREA, cluster, live, list(keystones))
     return checks
 
 

@@ -18,12 +18,12 @@ from temporalio.service import RPCError, RPCStatusCode
 
 from activities.clients.encryption import CannotOpen
 from worker.cli.arguments import MANAGEMENT
+from worker.cli.clients import CommandLineSettings
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.explain import runs
-from worker.cli.orders import TARGETS, Listed, Order, age, missed_turn
-from worker.cli.reach import CommandLineSettings
-from worker.runtime import problems, temporal
+from worker.cli.orders import TARGETS, Order, OrderList, age, missed_turn
+from worker.runtime import failing_runs, temporal
 from worker.runtime.temporal import TemporalUnusable
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.lockout import contract
@@ -102,11 +102,11 @@ async def stuck(client: Client, task_queue: str) -> list[Check]:
             " so the watcher may not restart them after an upgrade"
         )
         remedy = (
-            f"use Temporal {problems.RELIABLE_SINCE} or newer, and do not set"
+            f"use Temporal {failing_runs.RELIABLE_SINCE} or newer, and do not set"
             " system.numConsecutiveWorkflowTaskProblemsToTriggerSearchAttribute to 0"
         )
         return [warn(AREA, text, remedy)]
-    query = problems.stuck_query(task_queue)
+    query = failing_runs.stuck_query(task_queue)
     named = [run.id async for run in client.list_workflows(query, limit=_NAMED_RUNS)]
     if not named:
         return []
@@ -128,7 +128,7 @@ def _workflow_command(client: Client, verb: str, workflow_id: str) -> str:
 async def _reports_problems(client: Client) -> bool:
     service = client.workflow_service
     system = await service.get_system_info(GetSystemInfoRequest())
-    if versions.is_older(system.server_version, problems.RELIABLE_SINCE):
+    if versions.is_older(system.server_version, failing_runs.RELIABLE_SINCE):
         return False
     namespace = await service.describe_namespace(DescribeNamespaceRequest(namespace=client.namespace))
     return namespace.namespace_info.capabilities.reported_problems_search_attribute
@@ -142,7 +142,7 @@ async def _workers(client: Client, task_queue: str) -> Check:
     last = f"the last worker to poll {task_queue} was {_named(polling[0])}, {age(_polled(polling[0]))} ago"
     async for run in client.list_workflows(_OPEN.format(task_queue), page_size=_NAMED_RUNS, limit=_NAMED_RUNS):
         described = await _described(client, run.id)
-        if described is None or problems.is_failing(described):
+        if described is None or failing_runs.is_failing(described):
             continue  # a stuck run answers no query, however healthy the workers are
         # A query goes to the queue of the worker that has the run in memory, which the history names.
         events = (await client.get_workflow_handle(run.id).fetch_history()).events
@@ -178,7 +178,7 @@ def _named(poller: PollerInfo) -> str:
 async def runs_of(
     client: Client,
     task_queue: str,
-    listed: Listed,
+    listed: OrderList,
     *,
     listed_at: datetime | None = None,
     watcher_since: datetime | None = None,
@@ -238,7 +238,7 @@ def _has_just_completed(run: WorkflowExecutionDescription, ordered: datetime) ->
     return run.close_time > max(ordered, datetime.now(UTC) - _LATELY)
 
 
-async def _runs_without_order(client: Client, listed: Listed, running: set[str]) -> list[Check]:
+async def _runs_without_order(client: Client, listed: OrderList, running: set[str]) -> list[Check]:
     unread_clusters = {failure.cluster for failure in listed.unread}
     if any(failure.what == TARGETS for failure in listed.unread):  # no target cluster was read
         unread_clusters |= {workflow_id.partition("@")[2] for workflow_id in running}

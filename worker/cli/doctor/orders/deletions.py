@@ -10,7 +10,7 @@ from activities.clients.kube import namespaces
 from activities.clients.kube.clusters import Clusters
 from worker.cli.doctor.check import Check, fail, ok, warn
 from worker.cli.names import place, some
-from worker.cli.orders import Listed, Order, age
+from worker.cli.orders import Order, OrderList, age
 from worker.cli.reads import in_batches
 from workflows.api.requests import RESYNC_REQUESTED
 from workflows.declaration.kind import Registry
@@ -78,7 +78,7 @@ def force_deleted(places: Places) -> list[Check]:
     return checks
 
 
-def with_stranded_marked(listed: Listed, places: Places) -> Listed:
+def with_stranded_marked(listed: OrderList, places: Places) -> OrderList:
     """Ignores the finalizer of the orders in `places`, so that no check reports them as stuck or without a run."""
     orders = tuple(
         order.model_copy(update={"finalized": False}) if (order.namespace, order.ref.cluster) in places else order

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from activities.clients.errors import ClusterError
+from worker.cli.clients import CliClients
 from worker.cli.consumers import stale
 from worker.cli.doctor.check import Check, ok, skip, warn
 from worker.cli.orders import Order
-from worker.cli.reach import Reach
 from worker.cli.reads import in_batches
 
 AREA = "workloads"
 
 
-async def checks(reach: Reach, orders: Sequence[Order]) -> list[Check]:
+async def checks(reach: CliClients, orders: Sequence[Order]) -> list[Check]:
     """Returns a warning for each workload and Secret. No result is a failure, so the exit code never changes."""
     by_namespace: dict[str, list[Order]] = {}
     targets: set[str] = set()

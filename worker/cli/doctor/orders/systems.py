@@ -16,7 +16,7 @@ from worker.cli.orders import Order
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
-from workflows.keystone import binding
+from workflows.keystone import role_assignment
 from workflows.reconcile import settings
 
 AREA = "management"
@@ -86,7 +86,7 @@ SYSTEMS = (
         (kinds.KORC_ROLE_ASSIGNMENT,),
         "KeystoneRoleAssignment, KeystoneApplicationCredential, and KeystoneService with roles",
         _needs_roles,
-        f"install {binding.NEEDED_KORC}",
+        f"install {role_assignment.NEEDED_KORC}",
     ),
     OptionalSystem(
         "K-ORC's Group",
@@ -127,7 +127,7 @@ def checks(unserved: Collection[Kind], orders: Sequence[Order]) -> list[Check]:
             continue
         needing = list(filter(system.needed_by, orders))
         if missing == [kinds.KORC_ROLE_ASSIGNMENT] and not needing:  # the first team will need it
-            results.append(warn(AREA, binding.NO_LOGINS, system.remedy))
+            results.append(warn(AREA, role_assignment.NO_LOGINS, system.remedy))
         elif len(missing) == len(system.resources):
             fact = f"{system.name} is not installed"
             results.append(absence(AREA, fact, system.disables, needing, system.remedy, system.name))

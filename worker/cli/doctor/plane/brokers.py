@@ -52,7 +52,9 @@ def of_plane(plane: ControlPlane) -> BrokerRef | None:
 
 
 @asynccontextmanager
-async def connect(management: Cluster, ref: BrokerRef) -> AsyncIterator[tuple[broker.Broker, rabbitmq.Management]]:
+async def connect(
+    management: Cluster, ref: BrokerRef
+) -> AsyncIterator[tuple[broker.Broker, rabbitmq.ManagementClient]]:
     """Yields the broker and a session with its management API. Raises `Unreachable`, also for a failed request."""
     try:
         located = await broker.find(management, *ref)
@@ -64,7 +66,7 @@ async def connect(management: Cluster, ref: BrokerRef) -> AsyncIterator[tuple[br
     try:
         async with located.api() as api:
             yield located, api
-    except (rabbitmq.NoAnswer, TimeoutError) as error:
+    except (rabbitmq.BrokerUnreachable, TimeoutError) as error:
         raise Unreachable(f"the request to its management API failed ({str(error) or 'no response'})") from None
 
 

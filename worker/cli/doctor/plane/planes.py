@@ -15,24 +15,24 @@ from contextlib import closing, suppress
 
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
-from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from worker.cli import prefixes
+from worker.cli.clients import cause, forbidden
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, skip, warn
 from worker.cli.doctor.orders import systems
 from worker.cli.doctor.plane import broker_nodes, broker_users, brokers, spelling, stores
 from worker.cli.doctor.plane.stores import AREA, not_ready
-from worker.cli.errors import NotDone
-from worker.cli.keystone import authority, login, stored
+from worker.cli.errors import CommandError
+from worker.cli.keystone import ca_bundle, login, stored_credential
 from worker.cli.names import place, some
 from worker.cli.orders import Order
-from worker.cli.reach import cause, forbidden
-from workflows.api import probed
+from workflows.api import probed_login
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane
 from workflows.api.kinds import CERTIFICATE, CONTROL_PLANE, KORC_DOMAIN, MARIADB, SECRET
 from workflows.api.meta import find
 from workflows.api.openbao import CLIENT, ONBOARDING
 from workflows.api.prefixes import is_prefix
-from workflows.controlplane import rivals
+from workflows.controlplane import eligibility
 from workflows.controlplane.logins import has_whole_file, password_ref
 from workflows.keystone import korc
 from workflows.logins.clouds import CACERT
@@ -98,11 +98,11 @@ async def _bundles(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     for cluster, namespace, name, key in _bundle_places(plane):
         try:
             secret = await (await clusters.get(cluster)).get(SECRET, namespace, name) or {}
-        except (ClusterError, BadKubeconfig, Unregistered) as error:
+        except (ClusterError, BadKubeconfig, UnregisteredCluster) as error:
             checks.append(skip(AREA, f"{plane.key}: the size of a CA bundle was not checked: {error}"))
             continue
         size = len(b64decode((secret.get("data") or {}).get(key, "")))
-        if size > authority.MOST_BYTES:
+        if size > ca_bundle.MOST_BYTES:
             text = (
                 f"{plane.key}: the CA bundle {key} of Secret {namespace}/{name} is {size / 1024:.0f} KiB. It is copied"
                 " to tenant Secrets, and a process cannot start with an environment variable larger than 128 KiB"
@@ -131,7 +131,7 @@ def _bundle_places(plane: ControlPlane) -> list[tuple[str, str, str, str]]:
 
 
 def _has_only_infrastructure(plane: ControlPlane) -> bool:
-    return rivals.has_only_infrastructure(plane.spec.model_dump(by_alias=True, exclude_unset=True))
+    return eligibility.has_only_infrastructure(plane.spec.model_dump(by_alias=True, exclude_unset=True))
 
 
 async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
@@ -187,21 +187,21 @@ async def _application_credential(clusters: Clusters, plane: ControlPlane) -> li
 
     A plane with a password is skipped, because a failed login could lock the admin out.
     """
-    record = await stored.record_of(clusters.management, plane) if plane.admin_credential_ready else None
+    record = await stored_credential.record_of(clusters.management, plane) if plane.admin_credential_ready else None
     if record is None or record.has_password:
         return []
     try:
-        async with stored.korcs_cloud(clusters.management, probed.as_probed(plane, record)) as cloud:
+        async with stored_credential.korcs_cloud(clusters.management, probed_login.as_probed(plane, record)) as cloud:
             if cloud.has_password:  # the user's own Secret has been edited since the probe
                 return []
             session, token = await asyncio.to_thread(login.connect, cloud, _LOGIN_SECONDS)
             user_id = str(token.user_id)
             with closing(session.session):
                 can_lapse = await asyncio.to_thread(login.can_become_inactive, session, cloud, user_id)
-    except NotDone as error:
+    except CommandError as error:
         text = f"{plane.key}: could not check whether the admin application credential is restricted: {error}"
         in_pod = "KUBERNETES_SERVICE_HOST" in os.environ
-        if in_pod and isinstance(error, login.Unanswered):
+        if in_pod and isinstance(error, login.KeystoneUnreachable):
             text += ". The chart's NetworkPolicy may block that port for this pod. Also run doctor on your machine"
         return [skip(AREA, text)]
     checks = []

@@ -15,7 +15,7 @@ from activities.clients.kube.cluster import Object
 from worker.cli.doctor.check import Check, warn
 from worker.cli.doctor.plane.stores import AREA
 from workflows.api.controlplane import ControlPlane
-from workflows.controlplane import rivals
+from workflows.controlplane import eligibility
 
 _SIMILARITY = 0.75
 """How close two names must be, from 0 to 1. `passwordSecret` and `caBundleRef` pass, and unrelated fields do not."""
@@ -23,7 +23,7 @@ _SIMILARITY = 0.75
 
 def checks(raw: Object) -> list[Check]:
     """Warns about each misspelt field of a plane that c5c3-orders would serve. CobaltCore validates its own planes."""
-    if not rivals.is_servable(raw):
+    if not eligibility.is_servable(raw):
         return []
     plane = ControlPlane.model_validate(raw)
     return [

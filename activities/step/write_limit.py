@@ -37,22 +37,22 @@ from temporalio.worker import (
     WorkflowOutboundInterceptor,
 )
 
-from activities.clients.slots import Backends, Running
+from activities.clients.slots import BackendSlots, RunningActivity
 from workflows.reconcile.payloads import ADMIT, EXAMINE, FINISHING
 
 _RECHECK_SECONDS = 0.5
 """How often a full window is checked for steps that have stalled."""
 
 
-class Window(CustomSlotSupplier, Interceptor):
+class WriteLimiter(CustomSlotSupplier, Interceptor):
     """Supplies a worker's activity slots, and intercepts its activities. `report` receives the number of free slots."""
 
     def __init__(self, slots: int, report: Callable[[int], None]) -> None:
         self.slots = slots
         self._report = report
-        self._backends = Backends(slots)
+        self._backends = BackendSlots(slots)
         self._reserved: set[SlotPermit] = set()  # a set, because the SDK's threads change it too
-        self._running: set[Running] = set()
+        self._running: set[RunningActivity] = set()
         self._changed = asyncio.Event()
         self._next = asyncio.Lock()
         self._loop = asyncio.get_running_loop()
@@ -70,7 +70,7 @@ class Window(CustomSlotSupplier, Interceptor):
         return _Workflow
 
     @contextmanager
-    def running(self) -> Iterator[Running]:
+    def running(self) -> Iterator[RunningActivity]:
         """Counts an activity as running during the block, and reports the number of free slots."""
         running = self._backends.enter()
         self._running.add(running)
@@ -120,7 +120,7 @@ class Window(CustomSlotSupplier, Interceptor):
 
 
 class _Counted(ActivityInboundInterceptor):
-    def __init__(self, inner: ActivityInboundInterceptor, window: Window) -> None:
+    def __init__(self, inner: ActivityInboundInterceptor, window: WriteLimiter) -> None:
         super().__init__(inner)
         self._window = window
 

@@ -22,7 +22,7 @@ _CHUNK_BYTES = 64 * 1024
 _BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----((?:(?!-----).)*)-----END \1-----", re.DOTALL)
 
 
-class Unreadable(ValueError):
+class UnreadableContent(ValueError):
     """Content that cannot be used. The message, such as "is empty", follows the name of the file or field."""
 
 
@@ -54,19 +54,19 @@ def text(content: bytes | str, errors: str = "strict") -> str:
         try:
             content = content.decode("utf-16" if wide else "utf-8", errors)
         except UnicodeDecodeError:
-            raise Unreadable("is not UTF-8 text") from None
+            raise UnreadableContent("is not UTF-8 text") from None
     return re.sub("\r\n?", "\n", content.replace("\ufeff", ""))
 
 
 def token(content: bytes | str) -> str:
-    """Returns the token without surrounding blanks. Raises `Unreadable` unless an HTTP header can carry it."""
+    """Returns the token without surrounding blanks. Raises `UnreadableContent` unless an HTTP header can carry it."""
     value = text(content).strip()
     if not value:
-        raise Unreadable("is empty")
+        raise UnreadableContent("is empty")
     if "\n" in value:
-        raise Unreadable("has more than one line")
+        raise UnreadableContent("has more than one line")
     if not (value.isascii() and value.isprintable()):
-        raise Unreadable("has a character that is not printable ASCII")
+        raise UnreadableContent("has a character that is not printable ASCII")
     return value
 
 
@@ -76,7 +76,7 @@ def from_base64(content: bytes | str) -> bytes:
     try:
         return base64.b64decode(digits + "=" * (-len(digits) % 4), validate=True)
     except ValueError:
-        raise Unreadable("is not base64") from None
+        raise UnreadableContent("is not base64") from None
 
 
 def pem(content: bytes | str) -> bytes:
@@ -84,9 +84,9 @@ def pem(content: bytes | str) -> bytes:
     blocks = []
     for label, body in _BLOCK.findall(text(content, "replace")):
         if "ENCRYPTED" in label or "Proc-Type:" in body:  # OpenSSL would ask for the passphrase on the terminal
-            raise Unreadable("is protected by a passphrase")
+            raise UnreadableContent("is protected by a passphrase")
         lines = re.findall(".{1,64}", base64.b64encode(from_base64(body)).decode())
         blocks += [f"-----BEGIN {label}-----", *lines, f"-----END {label}-----"]
     if not blocks:
-        raise Unreadable("is not in PEM format")
+        raise UnreadableContent("is not in PEM format")
     return "\n".join([*blocks, ""]).encode()

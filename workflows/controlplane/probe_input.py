@@ -9,14 +9,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from workflows.api import probed
+from workflows.api import probed_login
 from workflows.api.controlplane import ControlPlane
 from workflows.api.meta import Condition
 from workflows.children.manifests import Manifests
 from workflows.controlplane import logins, manifests, reasons
 from workflows.keystone import korc
 from workflows.reconcile.decision import Decision, Write
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Observed
 from workflows.reconcile.verdict import WAIT_SECONDS, Verdict, not_ready
 
 PATIENCE = timedelta(minutes=1)
@@ -28,7 +28,7 @@ _UNTIL_NEXT_RESULT = {*korc.CLASSES, reasons.KEYSTONE_MISMATCH}
 
 
 @dataclass(frozen=True, kw_only=True)
-class Probing:
+class AdminProbeInput:
     """Holds the input of the decisions on `AdminCredentialReady`.
 
     "The login" is the admin login that the plane's spec and its Secret describe now. It may differ from the recorded
@@ -57,33 +57,33 @@ class Probing:
     def plane(self) -> ControlPlane:
         return self.children.plane
 
-    def record(self, seen: Seen) -> probed.ProbedLogin | None:
+    def record(self, seen: Observed) -> probed_login.ProbedLogin | None:
         """Returns the login that last passed its probe, or None if none is recorded."""
         lease = seen.of(manifests.record(self.children))
-        return probed.parsed(lease.metadata.annotations) if lease else None
+        return probed_login.parsed(lease.metadata.annotations) if lease else None
 
-    def is_recorded(self, seen: Seen) -> bool:
+    def is_recorded(self, seen: Observed) -> bool:
         record = self.record(seen)
         return record is not None and record.digest == self.digest
 
-    def korcs_writes(self, seen: Seen) -> tuple[Write, ...]:
+    def korcs_writes(self, seen: Observed) -> tuple[Write, ...]:
         """Returns the writes that put this login into K-ORC's Secrets."""
         return logins.secret_writes(self.children, manifests.korcs_logins(self.children), self.for_korc, seen)
 
 
-def last_success_holds(probing: Probing, seen: Seen) -> bool:
+def last_success_holds(probing: AdminProbeInput, seen: Observed) -> bool:
     """True if the last probe has succeeded, and K-ORC and the orders still have the login that it probed."""
     if probing.before is None or probing.before.status != "True":
         return False
     if probing.record(seen) is None:
         # An earlier release has probed the spec of that time, and orders receive the present one.
-        return probed.is_true_for_spec(probing.plane) and not probing.korcs_writes(seen)
+        return probed_login.is_true_for_spec(probing.plane) and not probing.korcs_writes(seen)
     if probing.is_korcs:
         return probing.is_recorded(seen)  # after an edit, K-ORC no longer has the probed login
     return True
 
 
-def while_probing(probing: Probing, seen: Seen, message: str, *writes: Write) -> Decision:
+def while_probing(probing: AdminProbeInput, seen: Observed, message: str, *writes: Write) -> Decision:
     """Returns a decision with these writes, for the time in which the current probe has no result yet.
 
     The condition keeps the result of the previous probe. If there is none, or it is outdated, the condition is False
@@ -99,7 +99,7 @@ def while_probing(probing: Probing, seen: Seen, message: str, *writes: Write) ->
     return Decision(verdict=verdict, writes=writes, linger=True)
 
 
-def _is_lifted_refusal(probing: Probing, before: Condition) -> bool:
+def _is_lifted_refusal(probing: AdminProbeInput, before: Condition) -> bool:
     """True if the condition `before` reports a refused password, which the current probe makes outdated.
 
     A refused password is probed again only after the login has changed, or after a `resync`.
@@ -108,11 +108,11 @@ def _is_lifted_refusal(probing: Probing, before: Condition) -> bool:
 
 
 def working(
-    probing: Probing, seen: Seen, *, requeue_after: float | None = None, until: datetime | None = None
+    probing: AdminProbeInput, seen: Observed, *, requeue_after: float | None = None, until: datetime | None = None
 ) -> Verdict:
     """Returns the True condition. Its message names the recorded login, so that a new login wakes the orders."""
     record = probing.record(seen)
-    plane = probed.as_probed(probing.plane, record)
+    plane = probed_login.as_probed(probing.plane, record)
     message = f"K-ORC logs in to {plane.auth_url} as {plane.admin_user!r}, in region {plane.region!r}."
     if record is not None:
         message += f" Orders use the verified admin credential (digest {record.digest})."

@@ -16,10 +16,10 @@ import yaml
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import FILES
+from worker.cli.clients import CommandLineSettings
 from worker.cli.doctor.check import Check, CheckState, fail, ok, warn
 from worker.cli.doctor.installation import reinstall
 from worker.cli.doctor.installation.reinstall import ACCOUNT
-from worker.cli.reach import CommandLineSettings
 from worker.cli.reads import in_batches
 from workflows.api.kinds import Kind
 
@@ -35,7 +35,7 @@ _WHO = Kind("authentication.k8s.io", "v1", "selfsubjectreviews", "SelfSubjectRev
 
 
 @dataclass(frozen=True)
-class Right:
+class Permission:
     """One verb on one resource. `namespace` is empty for all."""
 
     group: str
@@ -55,7 +55,7 @@ class Right:
         }
 
 
-def needed_at_home(namespace: str) -> list[Right]:
+def needed_at_home(namespace: str) -> list[Permission]:
     """Returns every right that deploy/rbac/management.yaml grants, for a product that is installed in `namespace`."""
     rights = _granted(_objects("management"))
     return list(
@@ -63,7 +63,7 @@ def needed_at_home(namespace: str) -> list[Right]:
     )
 
 
-def needed_on_target(served: Sequence[str | None], keystones: Sequence[str]) -> list[Right]:
+def needed_on_target(served: Sequence[str | None], keystones: Sequence[str]) -> list[Permission]:
     """Returns the rights of deploy/rbac/target.yaml, in the namespaces that need them.
 
     served     namespaces whose orders are served, None for all
@@ -83,12 +83,12 @@ def _objects(manifest: str) -> Iterator[Any]:
     return (document for document in yaml.safe_load_all(text) if document)
 
 
-def _granted(objects: Iterable[Any]) -> Iterator[Right]:
+def _granted(objects: Iterable[Any]) -> Iterator[Permission]:
     for role in objects:
         namespace = role["metadata"].get("namespace", "") if role["kind"] == "Role" else ""
         for rule in role.get("rules") or ():
             for group, resource, verb in product(rule["apiGroups"], rule["resources"], rule["verbs"]):
-                yield Right(group, resource, verb, namespace)
+                yield Permission(group, resource, verb, namespace)
 
 
 async def caller(cluster: Cluster) -> str:
@@ -112,7 +112,7 @@ async def checks(cluster: Cluster, settings: CommandLineSettings, account: str, 
     subject = None if caller_name == user else {"user": user, "groups": groups}
     whose = f"ServiceAccount {namespace}/{account}"
 
-    async def check(rights: list[Right], manifest: str, values: str, *, is_printed: bool = True) -> list[Check]:
+    async def check(rights: list[Permission], manifest: str, values: str, *, is_printed: bool = True) -> list[Check]:
         found = await granted(AREA, cluster, rights, subject, whose, manifest, "")
         if all(each.state is not CheckState.FAIL for each in found):
             return found
@@ -184,7 +184,7 @@ async def _namespace_deletion(area: str, cluster: Cluster, namespace: str) -> li
 
     The operator cannot read admission policies, so this checks the cluster-wide permission that is installed with them.
     """
-    attributes = {**Right("", "namespaces", "get").attributes, "name": namespace}
+    attributes = {**Permission("", "namespaces", "get").attributes, "name": namespace}
     answer = await cluster.create(_SELF, {"metadata": {}, "spec": {"resourceAttributes": attributes}})
     if answer["status"].get("allowed"):
         return []
@@ -194,7 +194,13 @@ async def _namespace_deletion(area: str, cluster: Cluster, namespace: str) -> li
 
 
 async def granted(
-    area: str, cluster: Cluster, rights: list[Right], subject: Object | None, whose: str, manifest: str, remedy: str
+    area: str,
+    cluster: Cluster,
+    rights: list[Permission],
+    subject: Object | None,
+    whose: str,
+    manifest: str,
+    remedy: str,
 ) -> list[Check]:
     """Reports the rights that `subject` lacks, or that the caller lacks if `subject` is None.
 
@@ -202,7 +208,7 @@ async def granted(
     manifest  the file that grants the rights
     """
 
-    async def may(right: Right) -> bool:
+    async def may(right: Permission) -> bool:
         spec = {**(subject or {}), "resourceAttributes": right.attributes}
         answer = await cluster.create(_SUBJECT if subject else _SELF, {"metadata": {}, "spec": spec})
         return bool(answer["status"].get("allowed"))
@@ -220,7 +226,7 @@ async def granted(
     return [fail(area, f"{whose} is not allowed to {phrase}", remedy) for phrase in _phrases(denied)]
 
 
-def _phrases(rights: Sequence[Right]) -> list[str]:
+def _phrases(rights: Sequence[Permission]) -> list[str]:
     """Returns texts such as `get, list secrets in namespace a, b`, one for each resource and set of verbs."""
     verbs_by_place: dict[tuple[str, str], list[str]] = {}
     for right in rights:

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from activities.clients.errors import NotServed
-from worker.cli.reach import cause, forbidden
+from worker.cli.clients import cause, forbidden
 
 
-class Gaps:
+class MissingSections:
     """The parts that are missing from a report.
 
     failed  the first error of each part

@@ -53,7 +53,7 @@ class InspectionState(Model):
         return self.model_copy(update={"wanted": False, "id": ""})
 
 
-class Inspecting(Model):
+class InspectionInput(Model):
     """The input of an inspection. `inputs` includes the status fields that the steps have just returned."""
 
     inputs: StepInput
@@ -61,7 +61,7 @@ class Inspecting(Model):
     state: InspectionState = Field(alias="question")
 
 
-class Inspected(Model):
+class InspectionResult(Model):
     """The result of an inspection. Its `verdicts` replace those of the steps."""
 
     verdicts: tuple[Verdict, ...]

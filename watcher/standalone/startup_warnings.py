@@ -9,8 +9,8 @@ from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.orders import conditions_of
 from worker.settings import WorkerSettings
 from workflows.api.kinds import CONTROL_PLANE, KORC_ROLE_ASSIGNMENT, STORE_KINDS
-from workflows.controlplane.rivals import is_servable
-from workflows.keystone import binding
+from workflows.controlplane.eligibility import is_servable
+from workflows.keystone import role_assignment
 
 
 async def warnings(cluster: Cluster, settings: WorkerSettings) -> list[str]:
@@ -26,7 +26,7 @@ async def warnings(cluster: Cluster, settings: WorkerSettings) -> list[str]:
             )
     with suppress(ClusterError):
         if await cluster.group_lacks(KORC_ROLE_ASSIGNMENT):
-            found.append(f"{binding.NO_LOGINS}. Install {binding.NEEDED_KORC}")
+            found.append(f"{role_assignment.NO_LOGINS}. Install {role_assignment.NEEDED_KORC}")
     return found
 
 

@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from workflows.api.child import Child
 from workflows.declaration.inspection import Inspection
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.ownership import OwnershipMarks
 from workflows.reconcile.verdict import Outcome
 
 
 @dataclass
-class Screen:
+class ProbeFilter:
     """Keeps the probes of a `resync` out of an ordinary step's view, because the step would delete them.
 
     An *inspection* is the check of an order's resources in Keystone that `resync` requests, and a *finding* is a
@@ -20,7 +20,7 @@ class Screen:
     """
 
     inspection: Inspection | None
-    marks: Marks
+    marks: OwnershipMarks
     needs_inspection: bool = False
 
     def admit(self, child: Child) -> bool:

@@ -1,6 +1,6 @@
 """The children and fields of a KeystoneService that a newer CobaltCore has, and that this product does not serve.
 
-`workflows.reconcile.unknown` explains why such children stay.
+`workflows.reconcile.unmanaged_children` explains why such children stay.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from workflows.keystone.lookup import PROBE
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice import reasons
 from workflows.logins.passwords import STEM
-from workflows.reconcile.observed import Seen
-from workflows.reconcile.ownership import Marks
-from workflows.reconcile.unknown import unknown_children
+from workflows.reconcile.observed import Observed
+from workflows.reconcile.ownership import OwnershipMarks
+from workflows.reconcile.unmanaged_children import unknown_children
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 _SUFFIXES = {
@@ -37,7 +37,7 @@ _SUFFIXES = {
 """The names that the product gives to children, without the order's prefix."""
 
 
-def children(marks: Marks, seen: Seen) -> list[Child]:
+def children(marks: OwnershipMarks, seen: Observed) -> list[Child]:
     """Returns the children with the order's labels that this product could not have made."""
     return unknown_children(marks, seen, lambda child: could_make(child, marks.prefix))
 

@@ -12,7 +12,7 @@ import logging
 import time
 from collections.abc import Sequence
 
-from watcher.index.orders import Index
+from watcher.index.orders import OrderIndex
 from watcher.informer.stream import Stream, cluster_name
 from watcher.queue.checkpoint import Checkpoint
 from watcher.queue.workqueue import WorkQueue
@@ -26,10 +26,10 @@ COMPARED_SECONDS = 120.0
 _log = logging.getLogger(__name__)
 
 
-class Start:
+class StartupSignals:
     """Holds back the signals for each cluster's orders until its streams have completed their first lists."""
 
-    def __init__(self, index: Index, queue: WorkQueue, checkpoint: Checkpoint) -> None:
+    def __init__(self, index: OrderIndex, queue: WorkQueue, checkpoint: Checkpoint) -> None:
         self._index = index
         self._queue = queue
         self._checkpoint = checkpoint

@@ -11,36 +11,36 @@ from tempfile import NamedTemporaryFile
 import yaml
 
 from activities.clients.kube.cluster import Cluster
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from worker.cli.keystone import config
 from worker.cli.keystone.config import AdminCloud
-from workflows.api import probed
+from workflows.api import probed_login
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import LEASE, SECRET
 from workflows.logins.clouds import CACERT, DOCUMENT
 
 
-async def record_of(management: Cluster, plane: ControlPlane) -> probed.ProbedLogin | None:
+async def record_of(management: Cluster, plane: ControlPlane) -> probed_login.ProbedLogin | None:
     """Returns the admin login that last passed its probe. None unless c5c3-orders has served the plane."""
     if not plane.external:
         return None
-    return probed.on_lease(await management.get(LEASE, plane.namespace, probed.lease_name(plane)))
+    return probed_login.on_lease(await management.get(LEASE, plane.namespace, probed_login.lease_name(plane)))
 
 
 @asynccontextmanager
 async def korcs_cloud(management: Cluster, plane: ControlPlane) -> AsyncIterator[AdminCloud]:
-    """Yields the login that K-ORC uses for the plane. Raises NotDone."""
+    """Yields the login that K-ORC uses for the plane. Raises CommandError."""
     name = plane.managed_cred_ref["secretName"]
     secret = await management.get(SECRET, plane.namespace, name)
     if secret is None:
-        raise NotDone(f"the admin credential Secret {name} does not exist. The audit can use --os-cloud instead")
+        raise CommandError(f"the admin credential Secret {name} does not exist. The audit can use --os-cloud instead")
     with cloud_in(secret.get("data") or {}, plane.cloud_name) as cloud:
         yield cloud
 
 
 @contextmanager
 def cloud_in(encoded: Mapping[str, str], cloud_name: str) -> Iterator[AdminCloud]:
-    """Yields the login in a Secret's data, with its CA in a temporary file. Raises NotDone."""
+    """Yields the login in a Secret's data, with its CA in a temporary file. Raises CommandError."""
     data = {key: b64decode(value) for key, value in encoded.items()}
     with NamedTemporaryFile(suffix=".crt") as authority:
         authority.write(data.get(CACERT, b""))
@@ -54,4 +54,4 @@ def _entry(data: dict[str, bytes], cloud_name: str) -> dict[str, object]:
     try:
         return dict(yaml.safe_load(data[DOCUMENT])["clouds"][cloud_name])
     except (yaml.YAMLError, KeyError, TypeError, ValueError):
-        raise NotDone(f"the credential Secret has no clouds.yaml with the cloud {cloud_name!r}") from None
+        raise CommandError(f"the credential Secret has no clouds.yaml with the cloud {cloud_name!r}") from None

@@ -16,7 +16,7 @@ Owner = OrderRef | tuple[str, str, str]
 """The key of a checksum: the order that an object belongs to, or else the object's cluster, namespace and name."""
 
 
-class Total(NamedTuple):
+class Checksum(NamedTuple):
     """The number of objects, the sum of their digests, and their highest resource version on the management cluster."""
 
     objects: int = 0
@@ -24,33 +24,33 @@ class Total(NamedTuple):
     version: int = 0
 
 
-class Tally:
-    """Keeps a running `Total` of each order's objects. `edits` counts the updates."""
+class OrderChecksums:
+    """Keeps a running `Checksum` of each order's objects. `edits` counts the updates."""
 
     def __init__(self) -> None:
         self.edits = 0
-        self._totals: dict[Owner, Total] = {}
+        self._totals: dict[Owner, Checksum] = {}
 
-    def add(self, owners: Iterable[Owner], change: Total) -> None:
+    def add(self, owners: Iterable[Owner], change: Checksum) -> None:
         """Adds one object's values to the totals of its owners. Negative values remove the object."""
         self.edits += 1
         for owner in owners:
-            self._totals[owner] = total = _sum(self._totals.get(owner, Total()), change)
+            self._totals[owner] = total = _sum(self._totals.get(owner, Checksum()), change)
             if not total.objects:
                 del self._totals[owner]
 
-    def at(self, place: tuple[str, str, str]) -> Total:
+    def at(self, place: tuple[str, str, str]) -> Checksum:
         """Returns the total of the objects at this (cluster, namespace, name) that are no order's children.
 
         A Secret that a ControlPlane names is such an object.
         """
-        return self._totals.get(place, Total())
+        return self._totals.get(place, Checksum())
 
-    def of(self, ref: OrderRef) -> Total:
+    def of(self, ref: OrderRef) -> Checksum:
         """Returns the total of the order, its children, and its delivered Secret even if that has no labels."""
         delivered = ref.cluster, ref.namespace, delivered_name(ref)
-        return _sum(self._totals.get(ref, Total()), self.at(delivered))
+        return _sum(self._totals.get(ref, Checksum()), self.at(delivered))
 
 
-def _sum(one: Total, other: Total) -> Total:
-    return Total(one.objects + other.objects, one.digest + other.digest, max(one.version, other.version))
+def _sum(one: Checksum, other: Checksum) -> Checksum:
+    return Checksum(one.objects + other.objects, one.digest + other.digest, max(one.version, other.version))

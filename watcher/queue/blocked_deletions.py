@@ -9,12 +9,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable
 
-from watcher.index.orders import Index
+from watcher.index.orders import OrderIndex
 from workflows.declaration.references import LINGERING
 from workflows.reconcile.order import OrderRef
 
 
-async def signal_blocked(index: Index, enqueue: Callable[[Iterable[OrderRef]], None]) -> None:
+async def signal_blocked(index: OrderIndex, enqueue: Callable[[Iterable[OrderRef]], None]) -> None:
     """Runs until it is cancelled. An order that two scans in a row find without children causes one signal."""
     previous: set[OrderRef] = set()
     handled: set[OrderRef] = set()

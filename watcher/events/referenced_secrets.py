@@ -12,14 +12,14 @@ from collections.abc import Callable, Sequence
 from activities.clients.errors import ClusterError
 from watcher.events.handler import EventHandler
 from watcher.index.dependencies import Dependency
-from watcher.index.orders import Index
+from watcher.index.orders import OrderIndex
 from watcher.informer.stream import Stream
 from workflows.api.kinds import SECRET
 
 _log = logging.getLogger(__name__)
 
 
-async def remember_named_secrets(index: Index, streams: Callable[[], Sequence[Stream]]) -> None:
+async def remember_named_secrets(index: OrderIndex, streams: Callable[[], Sequence[Stream]]) -> None:
     """Takes a snapshot of each Secret that newly appears in the spec of a plane or of a server such as a MariaDB.
 
     It runs until it is cancelled.

@@ -18,8 +18,8 @@ from requests.adapters import HTTPAdapter
 from requests.utils import DEFAULT_CA_BUNDLE_PATH
 from urllib3.util import create_urllib3_context
 
-from activities.clients import saved
-from worker.cli.errors import NotDone, complain
+from activities.clients import text_files
+from worker.cli.errors import CommandError, complain
 
 MOST_BYTES = 128 * 1024 - len("cacert=\0")
 """Linux does not start a process that has a longer environment variable."""
@@ -28,7 +28,7 @@ _SECONDS = 10
 
 
 @dataclass(frozen=True)
-class Authority:
+class CaBundle:
     """The CA certificates for a plane. `pem` is empty if it needs none, and `summary` describes them to the user."""
 
     pem: str
@@ -36,31 +36,31 @@ class Authority:
 
 
 def check(path: str) -> None:
-    """Raises NotDone unless the path is a bundle, or a folder of certificates."""
+    """Raises CommandError unless the path is a bundle, or a folder of certificates."""
     try:
         if Path(path).is_dir():
             return
-        saved.read(path)  # checks the size, because OpenSSL has no limit
+        text_files.read(path)  # checks the size, because OpenSSL has no limit
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(path)
     except ssl.SSLError:
-        raise NotDone(f"the cacert {path} contains no PEM certificate, or a corrupt one") from None
+        raise CommandError(f"the cacert {path} contains no PEM certificate, or a corrupt one") from None
     except OSError as error:
-        raise NotDone(f"the cacert {path} cannot be read: {error.strerror}") from None
+        raise CommandError(f"the cacert {path} cannot be read: {error.strerror}") from None
 
 
-def whole(path: str, option: str = "--whole-cacert") -> Authority:
-    """Returns all certificates of the bundle, without a private key that the file may have. Raises NotDone."""
+def whole(path: str, option: str = "--whole-cacert") -> CaBundle:
+    """Returns all certificates of the bundle, without a private key that the file may have. Raises CommandError."""
     pem = _certificates(path)
     if not _fits(pem):
-        raise NotDone(f"{option} cannot use {path}: it must be a file that contains certificates, at most 128 KiB")
-    return Authority(pem, f"all certificates in {path}")
+        raise CommandError(f"{option} cannot use {path}: it must be a file that contains certificates, at most 128 KiB")
+    return CaBundle(pem, f"all certificates in {path}")
 
 
-def needed(path: str, auth_url: str, catalog_url: str) -> Authority:
-    """Returns the certificates of the bundle that Keystone's two addresses need. Raises NotDone."""
+def needed(path: str, auth_url: str, catalog_url: str) -> CaBundle:
+    """Returns the certificates of the bundle that Keystone's two addresses need. Raises CommandError."""
     certificates = _from_bundle(auth_url, path)
     if not certificates:
-        raise NotDone(f"authentication at {auth_url} succeeded, but a second connection failed: try again")
+        raise CommandError(f"authentication at {auth_url} succeeded, but a second connection failed: try again")
 
     if catalog_url.startswith("https:") and catalog_url.rstrip("/") != auth_url:
         of_catalog = _from_bundle(catalog_url, path)
@@ -74,7 +74,7 @@ def needed(path: str, auth_url: str, catalog_url: str) -> Authority:
 
     kept = list(dict.fromkeys(certificates))
     count = "1 certificate" if len(kept) == 1 else f"{len(kept)} certificates"
-    return Authority("".join(kept), f"the {count} in {path} that Keystone needs")
+    return CaBundle("".join(kept), f"the {count} in {path} that Keystone needs")
 
 
 def is_public(pem: str) -> bool:
@@ -90,7 +90,7 @@ def _fits(pem: str) -> bool:
 def _certificates(path: str) -> str:
     if Path(path).is_dir():
         return ""
-    blocks = _PEM.findall(saved.read(path))
+    blocks = _PEM.findall(text_files.read(path))
     return "".join(ssl.DER_cert_to_PEM_cert(ssl.PEM_cert_to_DER_cert(block.decode())) for block in blocks)
 
 
@@ -110,7 +110,7 @@ def _from_bundle(url: str, path: str) -> list[str]:
     return [*(certificate for certificate in below if certificate not in adapter.sent), root]
 
 
-class Verifying(HTTPAdapter):
+class VerifyingAdapter(HTTPAdapter):
     """An adapter for `requests` that verifies certificates in the same way on every version of Python.
 
     From 3.13 on, urllib3 would refuse a CA from plain `openssl req -x509`, which K-ORC accepts. It would also accept a
@@ -127,7 +127,7 @@ class Verifying(HTTPAdapter):
         return host, {**pool, "ssl_context": self._context}
 
 
-class _Recording(Verifying):
+class _Recording(VerifyingAdapter):
     """An adapter for `requests` that records the certificate chains of the last TLS handshake.
 
     `requests` is used instead of a bare socket, because it connects through the user's proxy.

@@ -8,9 +8,9 @@ from workflows.api.kinds import KORC_GROUP
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc
 from workflows.keystone.child import decide_child
-from workflows.reconcile.decision import Act, write
-from workflows.reconcile.observed import Body, Seen
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.decision import WriteOperation, write
+from workflows.reconcile.observed import Body, Observed
+from workflows.reconcile.ownership import OwnershipMarks
 
 NO_LOGINS = (
     "ordered users and credentials cannot access any project, because K-ORC lacks RoleAssignment and so cannot grant"
@@ -24,7 +24,7 @@ UNSERVED = (
 
 
 def decide_binding(
-    imported: Body, assigned: Body, assignment: ChildState, marks: Marks, seen: Seen
+    imported: Body, assigned: Body, assignment: ChildState, marks: OwnershipMarks, seen: Observed
 ) -> list[ChildState]:
     """Returns the states of the role's import and of its assignment. Every message names the role.
 
@@ -48,7 +48,9 @@ def decide_binding(
     return [replace(state, message=f"Role {name!r}: {state.message}") for state in states]
 
 
-def repeat_if_lost(state: ChildState, imported: Body, assigned: Body, marks: Marks, seen: Seen) -> ChildState | None:
+def repeat_if_lost(
+    state: ChildState, imported: Body, assigned: Body, marks: OwnershipMarks, seen: Observed
+) -> ChildState | None:
     """Recreates the import of a resource that was deleted in Keystone, because K-ORC does not search for it again.
 
     `state` is the state of that import. Returns None if the import has not lost its resource.
@@ -66,7 +68,7 @@ def repeat_if_lost(state: ChildState, imported: Body, assigned: Body, marks: Mar
     # The assignment is deleted first, because K-ORC holds an import while an assignment refers to it.
     writes = []
     if assignment is None:
-        writes.append(write(Act.DELETE, imported))
+        writes.append(write(WriteOperation.DELETE, imported))
     elif not assignment.deleting:
-        writes.append(write(Act.DELETE, assigned))
+        writes.append(write(WriteOperation.DELETE, assigned))
     return replace(state, message=f"{state.message} (the import will be retried)", writes=tuple(writes))

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from workflows.api.kinds import KORC_ROLE
-from workflows.children.removal import Removing, decide_removal
+from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.children.state import ChildState, Phase, blocking, writes_of
 from workflows.keystone import korc
 from workflows.keystone.child import decide_child
@@ -18,7 +18,7 @@ from workflows.keystone.declared import SERVICES
 from workflows.keystone.provision.probing import repeat_if_stale
 from workflows.logins.generations import ROLES, SUFFICIENT_ROLES, Generations
 from workflows.logins.restriction import IMPORT, ORDER_GENERATION, RESTRICTION, lacks_role, references
-from workflows.reconcile.decision import Act, Write, annotate, patch, write
+from workflows.reconcile.decision import Write, WriteOperation, annotate, patch, write
 from workflows.reconcile.observed import Body, reference_to
 
 CHILDREN = (ROLE_IMPORTS, SERVICES)
@@ -64,7 +64,7 @@ def _decide_import(generations: Generations, body: Body) -> ChildState:
     if child is None or child.deleting or state.ready or state.phase is Phase.REFUSED:
         return state
     if korc.vanished(child):  # another role or service may have taken its place
-        return replace(state, phase=Phase.WAITING, writes=(write(Act.DELETE, body),))
+        return replace(state, phase=Phase.WAITING, writes=(write(WriteOperation.DELETE, body),))
 
     filter_ = korc.import_filter(child)
     if child.kind == KORC_ROLE:
@@ -169,7 +169,7 @@ def record(generations: Generations) -> tuple[Write, ...]:
     return tuple(writes)
 
 
-def decide_unused(generations: Generations, wanted: int) -> Removing:
+def decide_unused(generations: Generations, wanted: int) -> RemovalDecision:
     """Removes the imports that no credential refers to, and that the next generation does not need."""
     children = generations.terms.children
     used = {name for child in generations.credentials.values() for _, name in references(child)}

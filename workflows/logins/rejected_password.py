@@ -17,7 +17,7 @@ from typing import Any
 
 from workflows.api.child import Child
 from workflows.reconcile.decision import Write, patch
-from workflows.reconcile.observed import Seen, reference_to
+from workflows.reconcile.observed import Observed, reference_to
 from workflows.reconcile.times import parsed, rfc3339
 
 REFUSED = "c5c3.io/refused-login"
@@ -41,7 +41,7 @@ _CAUSES = "The user may be locked out for a while, have no role on the project, 
 
 
 @dataclass(frozen=True)
-class Refusal:
+class RejectedPasswordRetries:
     """Schedules the retries of a rejected password whose user and project are not known to be disabled.
 
     The annotations of `secret` record the rejection.
@@ -49,7 +49,7 @@ class Refusal:
 
     secret: Child
     grace_period: timedelta
-    seen: Seen
+    seen: Observed
 
     @property
     def next_try(self) -> datetime | None:

@@ -10,7 +10,7 @@ from enum import Enum
 from typing import Any
 
 from worker.cli.arguments import Assignment, GroupName, ProjectName
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from worker.cli.names import place
 from workflows.api.controlplane import DEFAULT_DOMAIN
 from workflows.api.meta import Model
@@ -20,7 +20,7 @@ from workflows.reconcile.naming import keystone_name_key
 Entry = dict[str, Any]
 
 
-class Effect(Enum):
+class EditEffect(Enum):
     """What an edit has done."""
 
     NONE = "none"
@@ -39,7 +39,7 @@ class Change(Model):
 
     namespace: str
     cluster: str = ""
-    effect: Effect
+    effect: EditEffect
     removed_roles: tuple[str, ...] = ()
     removed_groups: tuple[str, ...] = ()
     removed_projects: tuple[str, ...] = ()
@@ -47,7 +47,7 @@ class Change(Model):
 
 
 @dataclass
-class Consents:
+class AssignmentEditor:
     """The namespaces that a plane lets order, as they are being edited.
 
     entries    its `namespaceAssignments`
@@ -64,7 +64,7 @@ class Consents:
     changes: list[Change] = field(default_factory=list, compare=False)
 
     @classmethod
-    def of(cls, plane: dict[str, Any]) -> Consents:
+    def of(cls, plane: dict[str, Any]) -> AssignmentEditor:
         spec = plane.get("spec") or {}
         registrations = (spec.get("korc") or {}).get("serviceRegistrations") or {}
         entries = deepcopy(spec.get("namespaceAssignments") or [])
@@ -91,7 +91,7 @@ class Consents:
         entries = [entry for entry in self.entries if project_id in (project.id for project in _projects(entry))]
         return [_place(entry) for entry in entries]
 
-    def patch_from(self, before: Consents) -> dict[str, Any]:
+    def patch_from(self, before: AssignmentEditor) -> dict[str, Any]:
         """Returns the `spec` of a merge patch, with only the lists that differ from `before`."""
         spec: dict[str, Any] = {}
         if self.entries != before.entries:
@@ -135,7 +135,7 @@ class Consents:
         for assignment in (*_merged(whole), *_merged(in_part)):
             before = self._first(assignment)
             if before is None:
-                self._record(assignment, Effect.NONE, f"{self._absence(assignment)}{self._elsewhere(assignment)}")
+                self._record(assignment, EditEffect.NONE, f"{self._absence(assignment)}{self._elsewhere(assignment)}")
             elif assignment.has_parts:
                 entry = dict(before)
                 if set(assignment.roles) & set(_roles(before)):
@@ -151,7 +151,7 @@ class Consents:
                 self.entries = [entry for entry in self.entries if not _matches(entry, assignment)]
                 duplicates = _duplicates(count - len(self.entries) - 1)
                 text = f"unassigned; it had {_rights(before)}{duplicates}{self._elsewhere(assignment)}"
-                self._record(assignment, Effect.UNASSIGNED, text)
+                self._record(assignment, EditEffect.UNASSIGNED, text)
 
     def left_under_prefix(self, unassigned: Iterable[Assignment]) -> list[str]:
         """Describes each of these namespaces that has no entry of its own, but is still allowed by a prefix."""
@@ -167,19 +167,21 @@ class Consents:
         for namespace in dict.fromkeys(namespaces):
             subject = Assignment(namespace, "", ())
             if namespace in self.services:
-                self._record(subject, Effect.NONE, "may already order KeystoneServices")
+                self._record(subject, EditEffect.NONE, "may already order KeystoneServices")
             else:
                 self.services.append(namespace)
-                self._record(subject, Effect.SERVICES_ALLOWED, "may order KeystoneServices, which can request any role")
+                self._record(
+                    subject, EditEffect.SERVICES_ALLOWED, "may order KeystoneServices, which can request any role"
+                )
 
     def withdraw_services(self, namespaces: Iterable[str]) -> None:
         for namespace in dict.fromkeys(namespaces):
             subject = Assignment(namespace, "", ())
             if namespace in self.services:
                 self.services = [other for other in self.services if other != namespace]
-                self._record(subject, Effect.SERVICES_WITHDRAWN, "is no longer listed for KeystoneServices")
+                self._record(subject, EditEffect.SERVICES_WITHDRAWN, "is no longer listed for KeystoneServices")
             else:
-                self._record(subject, Effect.NONE, "is not listed for KeystoneServices")
+                self._record(subject, EditEffect.NONE, "is not listed for KeystoneServices")
 
     def _first(self, assignment: Assignment) -> Entry | None:
         return next((entry for entry in self.entries if _matches(entry, assignment)), None)
@@ -203,7 +205,7 @@ class Consents:
             _reject_addition_to_prefix(entry, prefix)
             text += f"; this overrides {_place(prefix)}, which has {_rights(prefix)}"
         self.entries.append(entry)
-        self._record(assignment, Effect.ASSIGNED, text, *self._removed(prefix or {}, entry))
+        self._record(assignment, EditEffect.ASSIGNED, text, *self._removed(prefix or {}, entry))
 
     def _removed(self, before: Entry, entry: Entry) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
         """Returns the roles, groups and project IDs that only `before` allows."""
@@ -225,11 +227,11 @@ class Consents:
 
         if entry != before:
             text = f"now has {_rights(entry)}; it had {_rights(before)}{duplicates}"
-            self._record(assignment, Effect.CHANGED, text, *self._removed(before, entry))
+            self._record(assignment, EditEffect.CHANGED, text, *self._removed(before, entry))
         elif duplicates:
-            self._record(assignment, Effect.CHANGED, f"keeps {_rights(entry)}{duplicates}")
+            self._record(assignment, EditEffect.CHANGED, f"keeps {_rights(entry)}{duplicates}")
         else:
-            self._record(assignment, Effect.NONE, f"unchanged, with {_rights(entry)}")
+            self._record(assignment, EditEffect.NONE, f"unchanged, with {_rights(entry)}")
 
     def _elsewhere(self, assignment: Assignment) -> str:
         """Returns a remark such as "; still assigned: shop@edge" for the entries that the user may have meant too.
@@ -250,7 +252,7 @@ class Consents:
     def _record(
         self,
         subject: Assignment,
-        effect: Effect,
+        effect: EditEffect,
         text: str,
         removed_roles: tuple[str, ...] = (),
         removed_groups: tuple[str, ...] = (),
@@ -323,10 +325,13 @@ def _same_name(one: ProjectName, other: ProjectName) -> bool:
 
 
 def _refuse_namesake(assignment: Assignment, allowed: Iterable[ProjectName], project: ProjectName) -> None:
-    """Raises NotDone if the name is allowed with another id. A repeated command must not allow a stranger's project."""
+    """Raises CommandError if the name is allowed with another id.
+
+    A repeated command must not allow a stranger's project.
+    """
     for earlier in allowed:
         if _same_name(earlier, project) and earlier.id != project.id:
-            raise NotDone(
+            raise CommandError(
                 f"nothing was changed, because {place(assignment.namespace, assignment.cluster)} may use the project"
                 f" {earlier} with ID {earlier.id}, but a different project now has that name. If the original project"
                 f" was renamed, assign its new name. To allow the other project instead, add --project-id {project.id}"
@@ -334,11 +339,11 @@ def _refuse_namesake(assignment: Assignment, allowed: Iterable[ProjectName], pro
 
 
 def _reject_addition_to_prefix(entry: Entry, prefix: Entry) -> None:
-    """Raises NotDone if a command that looks like an addition, such as `pr-17 --group ops`, would remove all roles."""
+    """Raises CommandError if an apparent addition, such as `pr-17 --group ops`, would remove all roles."""
     is_addition = _groups(entry) or _projects(entry) or entry.get("allowCatalogEntries")
     if is_addition and _roles(prefix) and not _roles(entry):
         with_roles = shlex.quote(f"{_place(entry)}={','.join(_roles(prefix))}")
-        raise NotDone(
+        raise CommandError(
             f"nothing was changed, because a new entry for {_place(entry)} would override {_place(prefix)}, which has"
             f" {_rights(prefix)}. Repeat the command with everything that the namespace should keep, as in {with_roles}"
         )

@@ -20,10 +20,10 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from activities.clients.errors import ClusterError
-from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from worker.cli import arguments
 from worker.cli import kubeconfig as kubeconfigs
-from worker.cli.errors import NotDone
+from worker.cli.errors import CommandError
 from worker.runtime.start import importing
 from worker.settings import WorkerSettings, load
 from workflows.api.kinds import Kind
@@ -43,7 +43,7 @@ def cause(error: Exception) -> str:
 
     The text of an unexpected error is left out, because it may quote a credential.
     """
-    if isinstance(error, BadKubeconfig | Unregistered | ClusterError | NotDone) or _is_temporals(error):
+    if isinstance(error, BadKubeconfig | UnregisteredCluster | ClusterError | CommandError) or _is_temporals(error):
         return str(error)
     _log.debug("%s", "".join(traceback.format_tb(error.__traceback__)))
     return f"unexpected data ({type(error).__name__}); check the server's address, or set C5C3_LOG_LEVEL=debug"
@@ -84,7 +84,7 @@ def settings(**flags: str | None) -> CommandLineSettings:
     return load(CommandLineSettings, **{name: value for name, value in flags.items() if value is not None})
 
 
-class Reach:
+class CliClients:
     """Connections that are opened on first use and closed on exit.
 
     registry  None for the product's own kinds

@@ -12,13 +12,13 @@ from dataclasses import replace
 
 from workflows.api.child import Child
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen, mention, reference_to
-from workflows.reconcile.ownership import Marks
+from workflows.reconcile.observed import Observed, mention, reference_to
+from workflows.reconcile.ownership import OwnershipMarks
 
 _MOST_NAMED = 10
 
 
-def unknown_children(marks: Marks, seen: Seen, could_make: Callable[[Child], bool]) -> list[Child]:
+def unknown_children(marks: OwnershipMarks, seen: Observed, could_make: Callable[[Child], bool]) -> list[Child]:
     """Returns the order's children for which `could_make` is False, sorted by name."""
     own = [child for child in seen.children.values() if marks.sweeps(child.kind, child.metadata)]
     # A sweep keeps children by name, so an unknown object must not protect a known one of another kind.
