@@ -7,6 +7,7 @@ from typing import Any
 from pydantic import ConfigDict, Field, model_validator
 
 from workflows.api.meta import Model
+from workflows.api.replay import replayed
 
 
 class ClusterRef(Model):
@@ -112,6 +113,7 @@ class Services(Model):
 
     @model_validator(mode="before")
     @classmethod
+    @replayed
     def _only_namespaces(cls, raw: Any) -> Any:
         if not isinstance(raw, dict):
             return raw

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from workflows.api.controlplane import ControlPlane
+from workflows.api.replay import replayed
 from workflows.controlplane import reasons
 from workflows.declaration.references import Spec
 from workflows.reconcile import settings
@@ -33,6 +34,7 @@ def is_servable(plane: Body) -> bool:
     return _is_external(spec) or has_only_infrastructure(spec)
 
 
+@replayed
 def has_only_infrastructure(spec: Spec) -> bool:
     """True for a ControlPlane with a database or a broker, and without a Keystone."""
     if "keystone" in (spec.get("services") or {}):

@@ -18,6 +18,7 @@ from datetime import datetime
 from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET, SECRET
 from workflows.api.meta import Condition, is_true
+from workflows.api.replay import replayed
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, decide_declared
 from workflows.delivery import pending_backup, secret
@@ -52,6 +53,7 @@ class SecretLayout:
     path: str
     waiting: str
 
+    @replayed
     def skipped(self, blocker: Verdict) -> Verdict:
         """Returns `DeliveryReady` for a delivery that is skipped because the condition `blocker` is False."""
         message = f"There is nothing to deliver while {blocker.type} reads {blocker.reason}."

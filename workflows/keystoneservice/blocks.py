@@ -7,7 +7,7 @@ from typing import Any
 
 from workflows.children.removal import RemovalDecision
 from workflows.keystoneservice import reasons
-from workflows.keystoneservice.gates import undeclared
+from workflows.keystoneservice.declared_blocks import undeclared
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.verdict import not_ready
 

@@ -15,10 +15,8 @@ from typing import Any, NamedTuple
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_USER
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
-from workflows.api.requests import LiveCredential
 from workflows.api.rotation import Lifetime, password_lifetime
 from workflows.children.manifests import Manifests, requested
-from workflows.declaration.references import Spec
 from workflows.delivery.backup import Delivery, decide_delivery
 from workflows.delivery.external_secrets import preflight
 from workflows.logins import passwords
@@ -151,15 +149,6 @@ def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Observe
     if reported is None or secret is None:
         return reported
     return secret.metadata.creation_timestamp
-
-
-def live_password(_spec: Spec, status: Mapping[str, Any]) -> LiveCredential:
-    """Returns the password that Keystone holds now, for the command `rotate`.
-
-    All earlier generations count as revoked, because Keystone holds only one password for a user.
-    """
-    generation = status.get("passwordGeneration") or 0
-    return LiveCredential(generation=generation, revoked=generation - 1, caveat=passwords.SURVIVORS)
 
 
 def lifetime(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Lifetime | None:

@@ -175,12 +175,6 @@ def _describe_ca_secret(plane: ControlPlane) -> str:
     return f"ControlPlane {plane.key} (whose caBundleSecretRef is not set)"
 
 
-def skipped(provision: Verdict) -> Verdict:
-    """Returns `DeliveryReady` for a delivery that is skipped because `DatabaseReady` is False."""
-    message = f"There is no credential to deliver while DatabaseReady reads {provision.reason}."
-    return not_ready(reasons.DELIVERY_READY, reasons.WAITING_FOR_CREDENTIALS, message, provision.requeue_after)
-
-
 def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> LiveCredential:
     """Describes the delivered credential for `rotate`. Its generation is the Unix time at which it was fetched."""
     connections = _CLOSED_CONNECTIONS

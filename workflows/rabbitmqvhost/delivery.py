@@ -21,13 +21,6 @@ LAYOUT = backup.SecretLayout(
 )
 
 
-def skipped(blocker: Verdict) -> Verdict:
-    """Returns `DeliveryReady` for a skipped delivery. If the broker is the cause, it repeats that reason."""
-    if blocker.reason in (reasons.WAITING_FOR_ADMIN, reasons.WAITING_FOR_BROKER, reasons.NOT_SUPPORTED):
-        return blocker.model_copy(update={"type": backup.DELIVERY_READY})
-    return LAYOUT.skipped(blocker)
-
-
 def address(order: OrderRef, plane: ControlPlane, bus: BrokerCluster) -> Address | None:
     """Returns the address to deliver. None if the order needs a published endpoint and the plane has no valid one."""
     if not order.cluster:

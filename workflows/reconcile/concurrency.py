@@ -1,4 +1,7 @@
-"""Concurrent execution for workflows and steps."""
+"""Concurrent execution for workflows and steps.
+
+Temporal replays this module, so an edit can break running workflows. See `workflows.api.replay`.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
 """The input, result and workflow state of an inspection, which checks for drift at a resync.
 
 `workflows.declaration.inspection` explains how a kind declares one.
+
+Temporal replays this module, so an edit can break running workflows. See `workflows.api.replay`.
 """
 
 from __future__ import annotations

@@ -7,6 +7,7 @@ import unicodedata
 from collections.abc import Mapping
 from functools import lru_cache
 
+from workflows.api.replay import replayed
 from workflows.reconcile.order import OrderRef
 
 LONGEST_PROJECT_NAME = 64
@@ -89,6 +90,7 @@ def claim_name(plane: str, kind: str, scope: str, name: str, *, exact: bool = Fa
     return f"c5c3-claim-{hashlib.sha256(identity.encode()).hexdigest()[:40]}"
 
 
+@replayed
 def fairness_key(plane: str, order: OrderRef) -> str:
     """Temporal's fairness key for the order's tenant: its plane (`namespace/name`), cluster and namespace.
 
@@ -98,6 +100,7 @@ def fairness_key(plane: str, order: OrderRef) -> str:
     return key if len(key.encode()) <= 64 else hashlib.sha256(key.encode()).hexdigest()
 
 
+@replayed
 def shortened(text: str, limit: int = 180) -> str:
     """Truncates to `limit` bytes. The server rejects oversized texts such as summaries, which would stall the run."""
     raw = text.encode()

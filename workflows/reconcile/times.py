@@ -7,6 +7,7 @@ import re
 from datetime import UTC, datetime
 
 from workflows.api.durations import total_seconds
+from workflows.api.replay import replayed
 
 _COUNT = "[0-9]{1,15}"
 """Long enough for any duration. Bounded because the input is untrusted and `int` rejects thousands of digits."""
@@ -27,6 +28,7 @@ def seconds(value: object) -> int | None:
     return None if total is None else int(total)
 
 
+@replayed
 def doubled(first: float, times: int, longest: float) -> float:
     """Returns `first` doubled this many times, at most `longest`. The exponent is capped against an overflow."""
     return min(first * 2.0 ** min(times, 16), longest)
@@ -42,6 +44,7 @@ def nearest(now: datetime, *dates: datetime | None) -> datetime | None:
     return min((date for date in dates if date is not None and date > now), default=None)
 
 
+@replayed
 def rfc3339(moment: datetime) -> str:
     """Formats the time as Kubernetes does, in UTC and whole seconds."""
     return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -10,8 +10,8 @@ from typing import Any
 from activities.step.runner import CheckResult, StepRunner
 from tests.support.flows.world import Dictated, FakeWorld, found, raised
 from workflows.api.kinds import MARIADB_DATABASE
-from workflows.mariadbdatabase import delivery, reasons
-from workflows.mariadbdatabase.kind import KIND
+from workflows.mariadbdatabase import reasons
+from workflows.mariadbdatabase.kind import KIND, skipped_delivery
 from workflows.reconcile.payloads import RemovalOutcome, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
@@ -79,5 +79,5 @@ class FakeDatabase(Dictated):
 
     def _both(self) -> Outcome:
         database = raised(self._world.database)
-        parcel = raised(self._world.parcel) if database.status else delivery.skipped(database)
+        parcel = raised(self._world.parcel) if database.status else skipped_delivery(database)
         return Outcome(verdicts=(database, parcel))

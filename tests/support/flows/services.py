@@ -13,7 +13,8 @@ from activities.step.errors import at_boundary
 from activities.step.runner import CheckResult, StepRunner
 from tests.support.flows.world import Dictated, FakeWorld, found
 from workflows.api.kinds import KEYSTONE_SERVICE
-from workflows.keystoneservice import gates, reasons
+from workflows.keystoneservice import reasons
+from workflows.keystoneservice.declared_blocks import undeclared
 from workflows.keystoneservice.kind import KIND
 from workflows.reconcile.payloads import RemovalOutcome, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
@@ -99,13 +100,13 @@ class FakeService(Dictated):
     async def provision_catalog(self, inputs: StepInput) -> Outcome:
         self._world.tasks.append(("provision_catalog", inputs))
         if not inputs.order.spec.get("catalog"):
-            return Outcome(verdicts=(gates.undeclared("catalog"),), fields={"catalog": None})
+            return Outcome(verdicts=(undeclared("catalog"),), fields={"catalog": None})
         return Outcome(verdicts=(found(self._world.catalog),), fields={"catalog": {"serviceID": "s"}})
 
     async def provision_account(self, inputs: StepInput) -> Outcome:
         self._world.tasks.append(("provision_account", inputs))
         if not inputs.order.spec.get("account"):
-            return Outcome(verdicts=(gates.undeclared("account"),), fields={"account": None})
+            return Outcome(verdicts=(undeclared("account"),), fields={"account": None})
         verdict = found(self._world.account)
         if self._world.nudged:
             self._world.nudged, self._world.generation = False, self._world.generation + 1
@@ -136,8 +137,8 @@ class FakeService(Dictated):
 
     def _both(self, inputs: StepInput) -> Outcome:
         world, spec = self._world, inputs.order.spec
-        catalog = found(world.catalog) if spec.get("catalog") else gates.undeclared("catalog")
-        account = gates.undeclared("account")
+        catalog = found(world.catalog) if spec.get("catalog") else undeclared("catalog")
+        account = undeclared("account")
         if spec.get("account"):
             account = found(world.account)
             account = found(world.published) if account.status else account

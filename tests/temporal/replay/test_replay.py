@@ -5,66 +5,22 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-from collections.abc import Sequence
-from contextlib import ExitStack
-from dataclasses import replace
-from functools import cache
-from pathlib import Path
-from typing import Any
-from unittest import mock
 
 import pytest
 from temporalio import workflow
 from temporalio.api.enums.v1 import EventType
-from temporalio.client import WorkflowHistory
-from temporalio.contrib.pydantic import pydantic_data_converter
-from temporalio.worker import Replayer
 
 from tests.support.flows.flow import Flow
+from tests.support.flows.replaying import STORED, replay, stored
 from tests.support.flows.server import WORKFLOWS, Serve
 from tests.support.flows.world import FakeWorld, Stop, waiting
-from tests.support.sandbox import sandbox
 from tests.support.waiting import until
 from tests.temporal.replay import record
 from tests.temporal.replay.changed import ChangedKeystoneProject
-from worker.runtime.telemetry.tracing import Tracing
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.run.loop import MANY_SIGNALS
 
 CHANGED = (ChangedKeystoneProject, KeystoneProjectTeardown)
-STORED = sorted(record.FOLDER.glob("*.json"))
-
-
-async def replay(history: WorkflowHistory, workflows: Sequence[type] = WORKFLOWS) -> None:
-    """Replays as the worker would, except that a mismatch does not fail the workflow.
-
-    With that option the replayer hangs (temporalio 1.35).
-    """
-    with ExitStack() as changed:
-        for each in workflows:
-            definition = replace(workflow._Definition.must_from_class(each), failure_exception_types=[])
-            changed.enter_context(mock.patch.object(each, "__temporal_workflow_definition", definition))
-        replayer = Replayer(
-            workflows=workflows,
-            workflow_runner=sandbox(),
-            data_converter=pydantic_data_converter,
-            interceptors=[Tracing()],
-        )
-        await asyncio.wait_for(replayer.replay_workflow(history), 120)
-
-
-@cache
-def stored(path: Path) -> tuple[WorkflowHistory, dict[str, Any]]:
-    text = path.read_text()
-    started = json.loads(text)["events"][0]["workflowExecutionStartedEventAttributes"]
-    return WorkflowHistory.from_json(started["workflowId"], text), started
-
-
-@pytest.mark.row("T06")
-@pytest.mark.parametrize("path", STORED, ids=lambda path: path.stem)
-async def test_a_stored_history_replays(path: Path) -> None:
-    history, _ = stored(path)
-    await replay(history)
 
 
 @pytest.mark.row("T06")

@@ -18,7 +18,7 @@ from workflows.delivery.address import Address
 from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import delivery, gates, manifests, provision, reasons, removal, schema, users
 from workflows.mariadbdatabase.credential import decide_credential
-from workflows.mariadbdatabase.kind import KIND
+from workflows.mariadbdatabase.kind import KIND, skipped_delivery
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.reconcile import gates as shared
 from workflows.reconcile.decision import Decision, WriteOperation
@@ -708,7 +708,7 @@ def test_ca_secret_is_named_only_if_tls_is_enabled(tls: Object, name: str | None
 
 def test_skipped_delivery_inherits_the_databases_requeue_interval() -> None:
     verdict = Verdict(type="DatabaseReady", status=False, reason="DatabaseNameReserved", message="m", requeue_after=600)
-    skipped = delivery.skipped(verdict)
+    skipped = skipped_delivery(verdict)
     assert (skipped.type, skipped.reason, skipped.requeue_after) == ("DeliveryReady", "WaitingForCredentials", 600)
     assert "DatabaseNameReserved" in skipped.message
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from workflows.api.controlplane import ControlPlaneRef
 from workflows.api.meta import Model
+from workflows.api.replay import replayed
 from workflows.api.rotation import CredentialStatus, Generation, Schedule
 from workflows.api.secret import SecretMetadata
 
@@ -35,6 +36,7 @@ class RabbitMQVhostSpec(Model):
     secret: SecretMetadata | None = None
 
 
+@replayed
 def users_in(status: Mapping[str, Any]) -> CredentialStatus:
     """Reads the live and the previous broker user from an order's status."""
     return CredentialStatus.model_validate({field: status.get(name) for name, field in _FIELDS.items()})

@@ -7,25 +7,22 @@ uses it, to make the credentials. `workflows.logins` has the rules for both.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.orders.keystoneservice import Account, AccountStatus
-from workflows.api.requests import LiveCredential
-from workflows.api.rotation import CredentialStatus, Lifetime, Schedule, password_lifetime
+from workflows.api.rotation import Lifetime, Schedule, password_lifetime
 from workflows.children.state import Phase
 from workflows.declaration.references import Spec
 from workflows.declaration.steps import NextRotation
 from workflows.keystoneservice import manifests, reasons
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.logins import passwords, schedule
+from workflows.logins import schedule
 from workflows.logins.condition import ConditionReasons
 from workflows.logins.generations import CredentialTerms
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.times import parsed, share
 
 REPORTING = ConditionReasons(
@@ -71,12 +68,6 @@ def is_due(order: ServiceOrder, account: Account, status: AccountStatus, user: C
     return schedule.is_due(order.children, user, at, status.password_generation, now)
 
 
-def has_credentials(inputs: StepInput) -> bool:
-    """True if the account declares application credentials, or still has some."""
-    reported = inputs.order.status.get("account") or {}
-    return _declares_credentials(inputs.order.spec) or "applicationCredential" in reported
-
-
 def series(order: ServiceOrder, account: Account, status: AccountStatus) -> CredentialTerms:
     """Describes the application credentials that the account is to have."""
     # Keystone fixes a credential's roles at its creation. They are part of the scope, so other roles replace it.
@@ -93,28 +84,6 @@ def series(order: ServiceOrder, account: Account, status: AccountStatus) -> Cred
         schedule=account.schedule,
         paused=order.paused,
     )
-
-
-def live_credential(spec: Spec, status: Mapping[str, Any]) -> LiveCredential:
-    """Returns the password or application credential that the account delivers now, for the command `rotate`.
-
-    The result has an id besides the generation, because generations begin again with a new account, or after a change
-    of `credentialType`.
-    """
-    account = AccountStatus.model_validate(status.get("account") or {})
-    if _declares_credentials(spec):
-        credential = account.application_credential or CredentialStatus()
-        return replace(credential.live(), id=credential.id or "")
-
-    generation = account.password_generation or 0
-    # The status has a generation before Keystone has it, and keeps application credentials until they are revoked.
-    is_applied = any(
-        condition.get("type") == reasons.ACCOUNT_READY and condition.get("status") == "True"
-        for condition in status.get("conditions") or ()
-    )
-    older_logins_ended = is_applied and account.application_credential is None
-    revoked = generation - 1 if older_logins_ended else 0
-    return LiveCredential(generation=generation, id=account.user_id, revoked=revoked, caveat=passwords.SURVIVORS)
 
 
 def lifetime(spec: Spec, status: Mapping[str, Any]) -> Lifetime | None:
@@ -138,8 +107,3 @@ def announced(_spec: Spec, status: Mapping[str, Any]) -> NextRotation:
         (account.get("nextPasswordRotation"), credential.get("nextRotation")),
         grace_ends=credential.get("previousCredentialDeleteAt"),
     )
-
-
-def _declares_credentials(spec: Spec) -> bool:
-    account = spec.get("account") or {}
-    return bool(account.get("credentialType") == "ApplicationCredential")

@@ -46,6 +46,7 @@ from workflows.keystoneservice.accounts import rotation
 from workflows.keystoneservice.accounts.account import decide_account
 from workflows.keystoneservice.accounts.password import wanted_password
 from workflows.keystoneservice.delivering import delivery
+from workflows.keystoneservice.kind import live_credential
 from workflows.keystoneuser import decide as user_order
 from workflows.keystoneuser import manifests as user_manifests
 from workflows.keystoneuser import reasons as user_reasons
@@ -129,9 +130,7 @@ def test_old_password_counts_as_current_only_after_minutes_of_rejections() -> No
 def test_older_passwords_count_as_revoked_only_once_the_account_is_ready_without_credentials() -> None:
     def revoked(ready: str, **more: Any) -> int:
         conditions = [{"type": "CatalogReady", "status": "True"}, {"type": "AccountReady", "status": ready}]
-        return rotation.live_credential(
-            {}, {"account": {"passwordGeneration": 2, **more}, "conditions": conditions}
-        ).revoked
+        return live_credential({}, {"account": {"passwordGeneration": 2, **more}, "conditions": conditions}).revoked
 
     assert revoked("True") == 1
     assert revoked("False") == revoked("True", applicationCredential={}) == 0
@@ -197,7 +196,7 @@ def test_failing_trial_fetch_repeats_only_the_orders_own_push() -> None:
 
 def test_rotation_of_an_account_names_its_application_credential_if_that_is_delivered() -> None:
     status = {"account": {"passwordGeneration": 1, "applicationCredential": {"credentialGeneration": 7}}}
-    assert rotation.live_credential({"account": {"credentialType": "ApplicationCredential"}}, status).generation == 7
+    assert live_credential({"account": {"credentialType": "ApplicationCredential"}}, status).generation == 7
 
 
 def test_paused_user_is_not_rotated_on_schedule() -> None:

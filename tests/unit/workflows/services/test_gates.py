@@ -10,6 +10,7 @@ from tests.support.registration import order
 from tests.support.things import NOW, plane
 from workflows.api.controlplane import ControlPlane
 from workflows.keystoneservice import gates
+from workflows.keystoneservice.declared_blocks import undeclared, was_swept
 from workflows.keystoneservice.kind import KIND
 from workflows.reconcile import gates as shared
 from workflows.reconcile.conditions import changes
@@ -103,17 +104,17 @@ REGISTERED = verdict("CatalogReady", True, "CatalogRegistered")
 def test_account_counts_as_cleaned_up_only_if_its_condition_is_true_at_the_current_generation() -> None:
     for account, swept in (
         (verdict("AccountReady", True, "AccountProvisioned"), True),
-        (gates.undeclared("account"), True),
+        (undeclared("account"), True),
         (verdict("AccountReady", False, "WaitingForServiceAccounts"), False),
     ):
-        assert gates.was_swept(status(REGISTERED, account), 1, "account") is swept
-        assert not gates.was_swept(status(REGISTERED, account), 2, "account"), "the spec has changed since"
-    assert not gates.was_swept({}, 1, "account")
+        assert was_swept(status(REGISTERED, account), 1, "account") is swept
+        assert not was_swept(status(REGISTERED, account), 2, "account"), "the spec has changed since"
+    assert not was_swept({}, 1, "account")
 
 
 @pytest.mark.row("S13", "S03")
 @pytest.mark.parametrize("reason", ["ControlPlaneNotFound", "NamespaceNotAllowed", "WaitingForAdminCredential"])
 def test_account_removed_from_a_frozen_order_does_not_count_as_cleaned_up(reason: str) -> None:
     """The block may have been taken out of the order while the gate was shut: its children are there still."""
-    frozen = status(verdict("CatalogReady", False, reason), gates.undeclared("account"))
-    assert not gates.was_swept(frozen, 1, "account")
+    frozen = status(verdict("CatalogReady", False, reason), undeclared("account"))
+    assert not was_swept(frozen, 1, "account")
