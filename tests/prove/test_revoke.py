@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from deploy.local import kube
-from tests.e2e.tenants.test_restricted_admin import plane  # noqa: F401
 from tests.support.stack.admins import administrator, saved
 from tests.support.stack.lockouts import whole_tenant
+from tests.support.stack.restricted_admin import plane  # noqa: F401
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import PLANES, Plane, condition, unique
 from tests.support.stack.tenants import Tenant

@@ -7,11 +7,11 @@ import yaml
 
 from deploy.local.parts import planes
 from deploy.local.parts.crds import load
-from tests.api.admission.api import Api, Object, plural_path
+from tests.api.admission.api import Api, Object
 from tests.support.admission.definitions import DEPLOY
+from tests.support.admission.permissions import ORDERS, ROTATIONS, SERVICES, Where, allowed, path_of
 from tests.support.pages import blocks, pages
 
-VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
 SAMPLES = sorted(f"samples/{file.name}" for file in DEPLOY.glob("samples/*.yaml"))
 OPERATOR = "system:serviceaccount:c5c3-system:c5c3-operator"
 GROUPS = ["system:serviceaccounts", "system:serviceaccounts:c5c3-system", "system:authenticated"]
@@ -22,16 +22,6 @@ KORC = (
     "projects", "services", "endpoints", "regions", "users", "groups", "domains", "roles", "roleassignments",
     "applicationcredentials",
 )  # fmt: skip
-ORDERS = (
-    "keystoneprojects",
-    "keystoneusers",
-    "keystoneroleassignments",
-    "keystoneapplicationcredentials",
-    "mariadbdatabases",
-    "keystonecatalogentries",
-    "rabbitmqvhosts",
-)
-SERVICES, ROTATIONS = "keystoneservices", "credentialrotations"
 SERVED = {"": {"get", "list", "watch", "update"}, "status": {"patch"}, "finalizers": {"update"}}
 """The verbs for an order, by subresource."""
 
@@ -102,7 +92,6 @@ TARGET: dict[tuple[str, str, str, str], set[str]] = {
     ("cert-manager.io", "certificates", "", ANY): set(),
     ("generators.external-secrets.io", "vaultdynamicsecrets", "", ANY): set(),
 }
-Where = tuple[str, str, str, str]
 EACH = [
     pytest.param(cluster, where, id="-".join([cluster, *(p for p in where if p)]))
     for cluster, table in (("management", MANAGEMENT), ("target", TARGET))
@@ -117,28 +106,6 @@ def documents(name: str) -> list[Object]:
 def rights_on(cluster: str) -> list[Object]:
     """The rights of an installation that serves planes."""
     return documents(f"rbac/{cluster}.yaml") + (documents("rbac/planes.yaml") if cluster == "management" else [])
-
-
-def path_of(document: Object) -> str:
-    meta, plural = document["metadata"], f"{document['kind'].lower()}s".replace("entrys", "entries")
-    return f"{plural_path(document['apiVersion'], plural, meta.get('namespace'))}/{meta['name']}"
-
-
-def allowed(api: Api, user: str, groups: list[str], where: Where) -> set[str]:
-    """The verbs that the API server allows this user there."""
-    asked = dict(zip(("group", "resource", "subresource", "namespace"), where, strict=True))
-    verbs = set()
-    for verb in VERBS:
-        review: Object = {
-            "apiVersion": "authorization.k8s.io/v1",
-            "kind": "SubjectAccessReview",
-            "spec": {"user": user, "groups": groups, "resourceAttributes": {**asked, "verb": verb}},
-        }
-        answer = api.request("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", review)
-        assert answer.ok, answer.message
-        if answer.body["status"]["allowed"]:
-            verbs.add(verb)
-    return verbs
 
 
 @pytest.fixture(scope="module")

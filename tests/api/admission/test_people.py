@@ -7,8 +7,8 @@ import time
 import pytest
 
 from tests.api.admission.api import Api, Object
-from tests.api.admission.test_deploy import ORDERS, ROTATIONS, SERVICES, VERBS, allowed, path_of
 from tests.support.admission.definitions import definitions
+from tests.support.admission.permissions import ORDERS, ROTATIONS, SERVICES, VERBS, allowed, path_of
 
 READ = {"get", "list", "watch"}
 NAMES = dict.fromkeys(each["metadata"]["name"] for each in definitions())

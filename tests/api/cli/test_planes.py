@@ -7,7 +7,7 @@ from base64 import b64encode
 import pytest
 
 from activities.clients.kube.cluster import Cluster, Object
-from tests.api.cli.test_verbs import cli
+from tests.support.cli_runner import cli
 from tests.support.command_line import Output
 from tests.support.world import TARGET, World
 from worker.cli.doctor.check import Check, CheckState

@@ -13,7 +13,7 @@ from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 from activities.clients.kube.cluster import Object
 from deploy.local import kube
 from deploy.local.parts import temporal
-from tests.api.cli.test_verbs import cli
+from tests.support.cli_runner import cli
 from tests.support.waiting import until
 from tests.support.world import World
 from worker.cli.clients import CliClients, CommandLineSettings

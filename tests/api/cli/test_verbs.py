@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
-import os
 import sys
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -15,7 +14,6 @@ import pytest
 import yaml
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
-from click.testing import CliRunner
 from temporalio.client import Client
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
@@ -25,10 +23,10 @@ from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube, pki
 from deploy.local.parts import temporal
 from tests import ROOT
-from tests.support.command_line import Output, closed_port
+from tests.support.cli_runner import cli, environment
+from tests.support.command_line import closed_port
 from tests.support.waiting import until
 from tests.support.world import REGISTRATIONS, TARGET, World
-from worker.cli.__main__ import main
 from worker.cli.clients import CliClients, CommandLineSettings
 from worker.cli.explain import report as explain
 from workflows.api.kinds import KEYSTONE_PROJECT, SECRET, Kind
@@ -36,17 +34,6 @@ from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 RBAC = "rbac.authorization.k8s.io"
-
-
-def environment(world: World, login: Path | None = None) -> dict[str, str]:
-    path = login or kube.kubeconfig(world.stack, "management")
-    return {"KUBECONFIG": str(path), "TEMPORAL_ADDRESS": temporal.address(world.stack), "COLUMNS": ""}
-
-
-async def cli(world: World, words: str, login: Path | None = None, **more: str) -> Output:
-    env = {name: None for name in os.environ if name.startswith("C5C3_")} | environment(world, login) | more
-    result = await asyncio.to_thread(CliRunner().invoke, main, words, env=env, catch_exceptions=False)
-    return Output(result.exit_code, result.stdout, result.stderr)
 
 
 @asynccontextmanager

@@ -6,8 +6,8 @@ from datetime import datetime
 
 import pytest
 
-from tests.api.steps.test_credentials import ID, valid
 from tests.support.services import ACCOUNT, CATALOG
+from tests.support.steps.credentials import ID, valid
 from tests.support.tenants import SERVICE, Tenant, ago, hours
 
 

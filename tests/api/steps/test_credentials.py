@@ -9,11 +9,10 @@ from datetime import datetime
 import pytest
 
 from tests.support import reference_orders as given
+from tests.support.steps.credentials import ID, valid
 from tests.support.tenants import CREDENTIAL, READY, ROLE, Child, Order, Tenant, ago, encoded, hours
 from tests.support.world import TARGET
 from workflows.api.kinds import SECRET
-
-ID = "application_credential_id"
 
 
 @pytest.fixture
@@ -21,11 +20,6 @@ async def app(tenant: Tenant, caplog: pytest.LogCaptureFixture) -> Order:
     """A delivered credential at generation 2."""
     caplog.set_level(logging.INFO, "activities")
     return await given.order_of(tenant, CREDENTIAL)
-
-
-def valid(tenant: Tenant) -> list[int]:
-    """The generations in Keystone."""
-    return sorted(int(name.rpartition("-v")[2]) for name in tenant.keystone.names("ApplicationCredential"))
 
 
 @pytest.mark.row("AC03", "AC27", "AC29")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from activities.projection import projection
-from tests.api.steps.test_account_steps import nudge, password
 from tests.support.services import Registered
+from tests.support.steps.accounts import nudge, password
 from workflows.api.kinds import EXTERNAL_SECRET
 from workflows.delivery.external_secrets import PREFLIGHT
 from workflows.keystoneservice.delivering import delivery

@@ -13,9 +13,9 @@ from temporalio.testing import WorkflowEnvironment
 
 from deploy.local import kube
 from deploy.local.part import Stack
-from tests.api.watcher.test_temporal import state, until_state
 from tests.support.watcher.place import Place, patiently, place_on
 from tests.support.watcher.program import Program, program
+from tests.support.watcher.runs import state, until_state
 from watcher.leader import NAME
 from workflows.api.kinds import LEASE
 

@@ -11,7 +11,6 @@ import pytest
 from temporalio import workflow
 from temporalio.client import Client
 from temporalio.exceptions import ApplicationError
-from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
@@ -19,6 +18,7 @@ from deploy.local.part import Stack
 from tests.support.waiting import until
 from tests.support.watcher.forwarder import forwarding
 from tests.support.watcher.place import Mine, Place, operator, place_on, quiet, watching
+from tests.support.watcher.runs import state, until_state
 from watcher.index.dependencies import Plane
 from watcher.queue.signals import TemporalSignaller
 from workflows.api.kinds import KEYSTONE_PROJECT
@@ -65,23 +65,6 @@ class Real(Mine):
     async def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
         async for ref in self._through.open_runs(kind):
             yield ref
-
-
-async def state(client: Client, ref: OrderRef) -> str:
-    try:
-        described = await client.get_workflow_handle(ref.workflow_id).describe()
-    except RPCError:
-        return "none"
-    assert described.status is not None
-    return described.status.name
-
-
-async def until_state(client: Client, ref: OrderRef, wanted: str) -> None:
-    for _ in range(600):
-        if await state(client, ref) == wanted:
-            return
-        await asyncio.sleep(0.1)
-    raise AssertionError(f"{ref.workflow_id} is {await state(client, ref)}, not {wanted}")
 
 
 async def attempt(client: Client, ref: OrderRef) -> int:

@@ -8,14 +8,13 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
+from tests.support.stack.denied_requests import REFUSES
 from tests.support.stack.services import Service, full_service
 from tests.support.stack.stage import Order, Stage, until
 
 pytestmark = pytest.mark.timeout(1800)
 Place = Callable[..., Order]
 
-REFUSES = 60
-"""Seconds for which a restarted server may refuse all requests, until it has loaded RBAC."""
 Register = Callable[..., Service]
 
 

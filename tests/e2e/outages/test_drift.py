@@ -14,11 +14,11 @@ from hvac.exceptions import InvalidRequest
 from deploy.local import kube
 from deploy.local.parts import mariadb, temporal
 from tests.bench import history
-from tests.e2e.outages.test_plane_update import site_with
 from tests.support.stack.admins import saved
 from tests.support.stack.bystander import credentials_when_ready, tenant_orders
 from tests.support.stack.databases import ESO, sealed
 from tests.support.stack.kinds import check_removal
+from tests.support.stack.plane_sites import site_with
 from tests.support.stack.services import account, catalog
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import condition, unique, until

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from deploy.local import kube
-from deploy.local.parts import mariadb
+from tests.support.stack.failed_logins import failures
 from tests.support.stack.services import ORDERS, account
 from tests.support.stack.stage import until
 
@@ -20,13 +20,6 @@ async def rules(real_stack):
     compliance = {"lockout_failure_attempts": LOCKOUT, "password_expires_days": 5}
     async with real_stack.keystone_rules(security_compliance=compliance, application_credential={"user_limit": 2}):
         yield
-
-
-async def failures(tenant):
-    """Keystone's count of the user's wrong passwords."""
-    query = ("SELECT failed_auth_count FROM keystone.local_user WHERE name = %s", (tenant.name,))
-    ((count,),) = await asyncio.to_thread(mariadb.execute, tenant.stage.stack, query)
-    return count or 0
 
 
 async def test_password_and_credential_rotate_together_without_a_wrong_password(real_stack, tenants):

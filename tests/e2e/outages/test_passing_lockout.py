@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.e2e.outages.test_keystone_rules import failures
+from tests.support.stack.failed_logins import failures
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import until
 

@@ -9,8 +9,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.e2e.outages.test_crashes import REFUSES
 from tests.support.stack.backups import stopped
+from tests.support.stack.denied_requests import REFUSES
 from tests.support.stack.lockouts import whole_tenant
 from tests.support.stack.stage import until
 from tests.support.stack.vhosts import needs_broker

@@ -15,9 +15,9 @@ import pytest
 from temporalio.common import SearchAttributePair, TypedSearchAttributes
 
 from deploy.local import kube
-from tests.e2e.outages.test_command_line import a_kind_unserved, a_right_revoked
 from tests.support.fakes.external_secrets import STORE_FINALIZER
 from tests.support.stack.admins import administrator, saved
+from tests.support.stack.broken_installation import a_kind_unserved, a_right_revoked
 from tests.support.stack.services import account, catalog
 from tests.support.stack.shell import Shell, for_openbao
 from tests.support.stack.stage import CP, LEASES, PLANES, Plane, condition, unique, until

@@ -26,9 +26,9 @@ from deploy.local.parts import mariadb, openbao
 from deploy.local.ports import is_free
 from deploy.openbao.bootstrap import Bootstrap, Reviewer
 from tests import ROOT
+from tests.support.deploy.tokens import JWT
 from tests.support.pages import blocks
 from tests.support.stack.sql_program import OBJECTS, TABLES, is_open
-from tests.unit.deploy.test_openbao_bootstrap import JWT
 from workflows.api.openbao import OpenBaoAddress
 from workflows.delivery.database_connections import DatabaseTenant, Encryption
 from workflows.mariadbdatabase.schema import (

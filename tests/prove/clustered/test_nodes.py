@@ -12,8 +12,8 @@ from temporalio.api.workflowservice.v1 import PollWorkflowTaskQueueRequest
 from deploy.local.clustered import keystone
 from deploy.local.keystone_api import KeystoneError
 from deploy.local.parts.keystone import auth_url
-from tests.e2e import test_every_kind as every_kind
 from tests.prove.clustered.access import Access
+from tests.support.stack.every_kind import serve_and_remove_every_kind
 from tests.support.stack.people import editor
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import Plane, unique, until
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.timeout(1800)
 
 
 async def test_every_kind_is_served_and_removed(real_stack):
-    await every_kind.serve_and_remove_every_kind(real_stack)
+    await serve_and_remove_every_kind(real_stack)
 
 
 async def test_selftest_and_doctor_pass(real_stack, tmp_path):

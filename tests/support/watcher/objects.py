@@ -194,3 +194,11 @@ class Recorder:
 
     def started(self, ref: OrderRef) -> bool:
         return any(start for _, signalled, start in self.signals if signalled == ref)
+
+
+def plane_with_database(generation: int) -> Object:
+    found = plane(generation=generation)
+    found["spec"]["infrastructure"] = {"database": {"clusterRef": {"name": "mariadb"}}}
+    found["spec"]["namespaceAssignments"].append({"namespace": "empty"})
+    found["status"]["conditions"].append({"type": "DBCredentialsReady", "status": "True"})
+    return found

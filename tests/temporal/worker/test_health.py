@@ -20,8 +20,8 @@ from temporalio.worker import Worker
 from tests.support.telemetry import Told
 from tests.support.temporal import temporal_program
 from tests.support.waiting import until
+from tests.support.worker.settings import settings_for
 from tests.support.worker.toy import Toy
-from tests.temporal.worker.test_temporal import settings_for
 from worker import assembly, health
 from worker.runtime.temporal import connect
 from worker.settings import WorkerSettings

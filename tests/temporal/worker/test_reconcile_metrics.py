@@ -18,7 +18,7 @@ from tests.support.flows.world import unchanged
 from tests.support.sandbox import sandbox
 from tests.support.telemetry import Told
 from tests.support.waiting import until
-from tests.temporal.worker.test_temporal import settings_for
+from tests.support.worker.settings import settings_for
 from worker import assembly
 from worker.runtime.temporal import connect
 from worker.settings import WorkerSettings

@@ -30,7 +30,7 @@ from tests import ROOT
 from tests.support.stack.collector import collector as collector_of_tests
 from tests.support.telemetry import Told
 from tests.support.worker.program import free_port
-from tests.temporal.worker.test_temporal import settings_for
+from tests.support.worker.settings import settings_for
 from worker.runtime.release import version
 from worker.runtime.telemetry import providers, spans
 from worker.runtime.telemetry.core_metrics import CoreMetrics

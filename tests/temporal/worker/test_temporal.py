@@ -12,13 +12,9 @@ from temporalio.testing import WorkflowEnvironment
 
 from tests.support.temporal import temporal_program
 from tests.support.worker.connecting import first_hint
+from tests.support.worker.settings import settings_for
 from worker.runtime.temporal import TemporalUnusable, check_search_attributes, connect
 from worker.settings import ConnectionSettings
-
-
-def settings_for(env: WorkflowEnvironment, namespace: str = "default") -> ConnectionSettings:
-    address = env.client.service_client.config.target_host
-    return ConnectionSettings(temporal_address=address, temporal_namespace=namespace)
 
 
 async def test_client_connects_to_temporal_and_the_search_attribute_check_passes(

@@ -20,8 +20,8 @@ from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 from temporalio.testing import ActivityEnvironment, WorkflowEnvironment
 
 from tests.support.telemetry import Told
+from tests.support.worker.settings import settings_for
 from tests.support.worker.toy import Sleepy, Toy
-from tests.temporal.worker.test_temporal import settings_for
 from worker import assembly
 from worker.runtime.telemetry import tracing
 from worker.runtime.telemetry.tracing_workflow import HEADER

@@ -6,22 +6,13 @@ import pytest
 
 from activities.clients.errors import ClusterError
 from activities.step.errors import at_boundary
-from tests.support.flows.flow import Flow
+from tests.support.flows.annotations import RESYNC, reconciled
 from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld, UserWorld
 from tests.support.flows.world import FakeWorld
 from tests.support.waiting import until
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Outcome
-
-RESYNC = "c5c3.io/resync-requested-at"
-
-
-async def reconciled(flow: Flow, **annotations: str) -> None:
-    before = flow.world.count("admit")
-    flow.world.touch(annotations=annotations)
-    await flow.send_signal()
-    await flow.idle(before + 1)
 
 
 async def test_each_new_resync_annotation_causes_one_resync_even_if_the_status_loses_it(serve: Serve) -> None:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from tests.support.flows.annotations import RESYNC, reconciled
 from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld
 from tests.support.flows.world import FakeWorld, slow_answer, unchanged
-from tests.temporal.workflows.test_annotations import RESYNC, reconciled
 from workflows.reconcile.inspection_payloads import InspectionInput, InspectionResult
 
 

@@ -7,7 +7,7 @@ import io
 import pytest
 from rich.console import Console
 
-from tests.unit.cli.test_words import order
+from tests.support.order_summaries import order
 from worker.cli import show
 from worker.cli.listing import listing, watch
 

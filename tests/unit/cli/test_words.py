@@ -22,6 +22,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig
 from tests import ROOT
+from tests.support.order_summaries import order, raw
 from worker.cli import kubeconfig, orders, rotations
 from worker.cli.__main__ import main
 from worker.cli.clients import CliClients, settings
@@ -39,18 +40,6 @@ HISTORIES = ROOT / "tests" / "temporal" / "replay" / "histories"
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 REMEDIES = [row for chapter in remedies.chapters() for table in chapter.tables for row in table.reasons.values()]
 UNTRUE = ("ERROR", "FAILED", "COLLISION", "WAITING", "PROBING", "REFUSED", "NOT", "UNAVAILABLE", "RETRY", "REFERENCED")
-
-
-def raw(*conditions: tuple[str, str, str, str], deleting: bool = False) -> Object:
-    meta: Object = {"name": "reporting", "namespace": "team-a", "creationTimestamp": "2026-01-01T11:00:00Z"}
-    if deleting:
-        meta |= {"deletionTimestamp": "2026-01-01T11:59:00Z", "finalizers": ["c5c3.io/keystoneproject-teardown"]}
-    said = [dict(zip(("type", "status", "reason", "message"), each, strict=True)) for each in conditions]
-    return {"metadata": meta, "spec": {"controlPlaneRef": {"name": "cp"}}, "status": {"conditions": said}}
-
-
-def order(*conditions: tuple[str, str, str, str], deleting: bool = False) -> orders.Order:
-    return orders.order_of(KEYSTONE_PROJECT, "management", raw(*conditions, deleting=deleting))
 
 
 PROVISIONED = ("ProjectReady", "True", "ProjectProvisioned", "it is there")

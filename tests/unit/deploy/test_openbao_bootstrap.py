@@ -19,11 +19,9 @@ from deploy.local.ports import is_free
 from deploy.openbao.__main__ import main, parser, run
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
 from deploy.openbao.layout import keystone_role
+from tests.support.deploy.tokens import JWT
 from workflows.delivery.database_connections import DatabaseTenant
 from workflows.mariadbdatabase import users
-
-# The server checks only the format.
-JWT = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJyZXZpZXdlciJ9.c2ln"
 
 
 @pytest.fixture(scope="module")

@@ -15,8 +15,8 @@ from deploy import dist
 from tests import ROOT
 from tests.support.archives import unpack
 from tests.support.deploy import argo
+from tests.support.deploy.chart_values import EVERYTHING, PLANES, SOME
 from tests.support.deploy.helm import ACCESS, NEEDED, PRODUCT, STANDALONE, Helm, Object, merged, named
-from tests.unit.deploy.test_render import EVERYTHING, PLANES, SOME
 
 pytestmark = pytest.mark.timeout(2400)
 

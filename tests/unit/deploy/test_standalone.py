@@ -8,9 +8,9 @@ import pytest
 import yaml
 
 from tests import ROOT
+from tests.support.deploy.chart_values import ENCRYPTED, EVERYTHING
 from tests.support.deploy.helm import NEEDED, PRODUCT, STANDALONE, Helm, Object, merged, named, notes, variables
 from tests.support.pages import blocks
-from tests.unit.deploy.test_render import ENCRYPTED, EVERYTHING
 
 pytestmark = pytest.mark.timeout(2400)
 

@@ -8,11 +8,11 @@ from activities.clients.rabbitmq import TlsVerification
 from deploy.local.authority import authority, issue
 from tests.support.fakes.rabbitmq import ADMIN
 from tests.support.stories.known import in_memory
+from tests.support.stories.ready_vhost import reasons, served
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
 from tests.support.tenants import encoded
-from tests.unit.stories.test_vhosts import reasons, served
 from workflows.api.kinds import RABBITMQ_CLUSTER, SECRET
 
 story_test = in_memory(Vhosts)

@@ -6,9 +6,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from tests.support.stories.rotation import KINDS, account, generation, holder, logs_in, rotate
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, story_test
-from tests.unit.stories.test_rotation import KINDS, account, generation, holder, logs_in, rotate
 from workflows.api.kinds import SECRET
 from workflows.delivery.expiry import Expiry, expiry_of
 from workflows.reconcile.order import OrderRef

@@ -4,30 +4,10 @@ import pytest
 
 from tests.support.stories.databases import Databases
 from tests.support.stories.known import in_memory
+from tests.support.stories.leaks import live, rotate_now
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import story_test
 from tests.support.stories.vhosts import Vhosts
-from tests.support.world import run
-from workflows.api.requests import ROTATE_NOW
-from workflows.reconcile.payloads import RotationRequest
-from workflows.registry import REGISTRY
-
-
-async def live(story, ref):
-    order = await story.world.live(ref)
-    return REGISTRY[ref.kind].credential(order["spec"], order["status"])
-
-
-async def rotate_now(story, ref, *, withdraws=True):
-    """Annotates the order and, as its workflow does, passes the request on. Returns the leaked generation."""
-    leaked = await live(story, ref)
-    await story.world.annotate(ref, ROTATE_NOW, leaked.name((await story.world.live(ref))["metadata"]["uid"]))
-    if rotation := REGISTRY[ref.kind].rotation:
-        request = RotationRequest(inputs=await story.world.inputs(ref), generation=leaked.generation)
-        await run(story.world.steps.activities[rotation.activity], request)
-    if rotation and withdraws:
-        await story.world.annotate(ref, ROTATE_NOW, None)  # as a GitOps tool may
-    return leaked.generation
 
 
 @pytest.mark.parametrize("gateway", ["404", "503"])

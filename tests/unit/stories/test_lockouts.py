@@ -4,78 +4,23 @@ import asyncio
 import io
 import json
 from datetime import UTC, datetime
-from types import SimpleNamespace
-from unittest.mock import AsyncMock
 
 import pytest
 
 from activities.clients.errors import ClusterError
-from activities.lockout.activity import LockoutEnforcer
-from activities.lockout.passes import LockoutPassRunner
+from tests.support.stories.revoke_command import command, followed, one_pass, recorded, revoked, settle, undone
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import roles_of, story_test
 from tests.support.tenants import prefix
 from tests.support.world import run
-from worker.cli import kubeconfig
 from worker.cli.doctor.orders import lockouts as doctor
 from worker.cli.errors import CommandError
-from worker.cli.revoke import revoke
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_USER, LEASE
-from workflows.api.lockout import LABELS, REPORT, Lockout, LockoutPhase, LockoutReport
+from workflows.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
 from workflows.keystone.provision.adoption import is_tag
-from workflows.lockout.contract import LeaseRef
 from workflows.lockout.decide import RESTORED_SECONDS
 from workflows.registry import REGISTRY
-
-
-async def command(story, namespace="team-a", context=None, **options):
-    """Runs `revoke`, by default without waiting. Returns the exit code."""
-    reach = SimpleNamespace(registry=REGISTRY, clusters=AsyncMock(return_value=story.world.clusters))
-    reach.settings = SimpleNamespace(cluster_options=kubeconfig.options(None, context))
-    given = {"cluster": "", "plane": None, "undo": False, "disable_projects": False, "yes": True, "output": "text"}
-    return await revoke.run(reach, namespace=namespace, **({"timeout": 0} | given | options))
-
-
-async def followed(story, **options):
-    """Runs `revoke` while the worker carries it out. Returns the exit code."""
-    waiting = asyncio.create_task(command(story, timeout=600, **options))
-    await asyncio.sleep(1)
-    await settle(story)
-    return await waiting
-
-
-async def recorded(story):
-    leases = (await story.admin.list(LEASE, story.plane, labels=LABELS))["items"]
-    return Lockout.of(leases[0]) if leases else None
-
-
-async def one_pass(story):
-    lease = LeaseRef(namespace=story.plane, name=(await recorded(story)).name)
-    await run(LockoutEnforcer(story.world.clusters, REGISTRY, LockoutPassRunner(story.world.steps)).enforce, lease)
-    return await recorded(story)
-
-
-async def settle(story):
-    """Passes take turns with the orders and the controllers."""
-    for _ in range(60):
-        lockout = await one_pass(story)
-        await story.turns(1, 4)
-        if lockout.settled:
-            return lockout.report
-    raise AssertionError(lockout.report)
-
-
-async def revoked(story):
-    await command(story)
-    report = await settle(story)
-    assert all(each.done for each in report.accesses), report
-
-
-async def undone(story):
-    """The messages for what has not come back, by order."""
-    await command(story, undo=True)
-    return {each.order: each.message for each in (await settle(story)).accesses if not each.done}
 
 
 async def reasons(story, ref):

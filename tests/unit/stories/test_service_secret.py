@@ -6,10 +6,10 @@ from base64 import b64decode
 
 import pytest
 
+from tests.support.gcfg import gcfg
 from tests.support.stories.known import in_memory
 from tests.support.stories.services import Services
 from tests.support.stories.story import ready
-from tests.unit.workflows.test_formats import gcfg
 
 
 async def delivered(story):

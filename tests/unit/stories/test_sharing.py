@@ -6,10 +6,10 @@ import pytest
 
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.known import in_memory
+from tests.support.stories.revoke_command import command, followed, recorded, revoked, undone
 from tests.support.stories.sharing import Sharing
 from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
-from tests.unit.stories.test_lockouts import command, followed, recorded, revoked, undone
 from worker.cli.audit.access import ordered_grants
 from worker.cli.audit.inventory import read_inventory
 from workflows.api.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE

@@ -14,15 +14,15 @@ from activities.lockout.passes import _LockoutGuard
 from activities.projection.errors import StepExpired, StepObsolete
 from tests.support import clock
 from tests.support.fakes.rules import V2_6
+from tests.support.stories.database_access import connected, credential
 from tests.support.stories.databases import Databases
 from tests.support.stories.known import in_memory
+from tests.support.stories.leaks import live, rotate_now
 from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.replicas import with_replica
+from tests.support.stories.sample_orders import ORDERS
 from tests.support.stories.story import ready
 from tests.support.world import run, run_attempt
-from tests.unit.stories import test_leaks
-from tests.unit.stories.test_database_access import connected, credential
-from tests.unit.stories.test_replicated_databases import with_replica
-from tests.unit.stories.test_requests import ORDERS
 from workflows.api.kinds import LEASE
 from workflows.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
 from workflows.api.requests import ROTATE_NOW
@@ -64,13 +64,13 @@ async def reconcile_until(story, ref, is_done):
         await asyncio.sleep(1)
 
 
-async def rotate_now(story, ref):
+async def rotate_until_revoked(story, ref):
     def is_replaced(order):
         return ready(order) and REGISTRY[ref.kind].credential(order["spec"], order["status"]).revoked >= leaked
 
-    leaked = await test_leaks.rotate_now(story, ref, withdraws=False)
+    leaked = await rotate_now(story, ref, withdraws=False)
     await reconcile_until(story, ref, is_replaced)
-    return await test_leaks.live(story, ref)
+    return await live(story, ref)
 
 
 async def delete(story, ref):
@@ -93,7 +93,7 @@ def test_every_kind_is_created_rotated_and_deleted_with_a_slow_api_server(kind, 
         async with slowly(story, latency):
             await reconcile_until(story, ref, ready)
             if REGISTRY[kind].credential:
-                await rotate_now(story, ref)
+                await rotate_until_revoked(story, ref)
             await delete(story, ref)
         await story.close()
 
@@ -110,7 +110,7 @@ async def test_database_on_five_servers_is_revoked_once_and_every_server_confirm
     async with slowly(story, api_server):
         await reconcile_until(story, ref, ready)
         replica.connect((await story.ordering.delivered(ref))["username"])
-        assert MAY_STAY_OPEN not in (await rotate_now(story, ref)).caveat
+        assert MAY_STAY_OPEN not in (await rotate_until_revoked(story, ref)).caveat
         assert (replica.connections, len(await story.world.leases())) == ([], 1)
         assert story.engine.calls.count("revoke") <= 2  # the request that crosses the deadline is repeated
         await delete(story, ref)

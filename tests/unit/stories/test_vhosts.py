@@ -13,28 +13,18 @@ from tests.support.fakes.rabbitmq import ADMIN
 from tests.support.kinds import KINDS
 from tests.support.runner import Runner
 from tests.support.stories.known import in_memory
+from tests.support.stories.leaks import rotate_now
 from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.ready_vhost import reasons, served
 from tests.support.stories.story import RESTORES, ready
 from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import run
-from tests.unit.stories.test_leaks import rotate_now
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 story_test = in_memory(Vhosts)
-
-
-async def served(story):
-    await story.is_placed("one")
-    await story.turns(7, 1)
-    assert ready(await story.find("one")), await story.status()
-
-
-async def reasons(story):
-    conditions = await story.world.conditions(story.one)
-    return conditions["VhostReady"]["reason"], conditions["DeliveryReady"]["reason"]
 
 
 def refusing(story, error, when):

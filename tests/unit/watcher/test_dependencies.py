@@ -8,9 +8,9 @@ from pathlib import Path
 
 from tests.support.fakes import scripted_openbao
 from tests.support.fakes.scripted_apiserver import serving
-from tests.support.watcher.objects import Object, order, part, ready, secret, with_condition
-from tests.unit.watcher.test_handler import House
-from tests.unit.watcher.test_planes import plane_with_database
+from tests.support.watcher.dependencies import signalled
+from tests.support.watcher.handlers import House
+from tests.support.watcher.objects import Object, order, part, plane_with_database, ready, secret, with_condition
 from watcher.queue.probes import DependencyProbes
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -34,10 +34,6 @@ def waiting(kind: Kind, reason: str) -> House:
     house.handler(CONTROL_PLANE).listed([plane_with_database(1)])
     house.handler(kind).listed([ready(order("done")), *({**order(name), "status": status} for name in "abc")])
     return house
-
-
-def signalled(house: House) -> str:
-    return " ".join(sorted(ref.name for ref in house.changed()))
 
 
 def test_store_that_becomes_ready_signals_its_waiting_orders() -> None:

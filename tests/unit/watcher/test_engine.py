@@ -8,7 +8,6 @@ import json
 import logging
 import time
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
@@ -16,11 +15,11 @@ import pytest
 from aiohttp import web
 
 from tests.support import clock
-from tests.support.fakes.scripted_apiserver import ScriptedApiServer, refusal, saying, serving, silent
+from tests.support.fakes.scripted_apiserver import refusal, saying, serving, silent
 from tests.support.waiting import until
+from tests.support.watcher.engine import PACE, Rig
 from tests.support.watcher.objects import (
     Object,
-    Recorder,
     child,
     order,
     part,
@@ -35,23 +34,11 @@ from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.events.sources import sources_of
 from watcher.health import Health
-from watcher.informer.stream import StreamTimings
 from watcher.queue import recovery
-from watcher.queue.rates import RateLimits
 from watcher.queue.signals import SignalNotAccepted
 from workflows.api.kinds import Kind
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
-
-PACE = StreamTimings(silence=0.6, lived_long=0.3, watch=30, first_pause=0.05, longest_pause=0.2, unserved_pause=0.3)
-RATES = RateLimits(fold=0.02, fold_child=0.02, hold=0, cold=50, first_pause=0.05, longest_pause=0.2)
-
-
-class Rig:
-    def __init__(self, server: ScriptedApiServer, engine: Engine, signaller: Recorder) -> None:
-        self.server = server
-        self.engine = engine
-        self.signaller = signaller
 
 
 def registration(name: str, url: str, *, created: str = "", **data: str) -> Object:
@@ -67,15 +54,6 @@ def registration(name: str, url: str, *, created: str = "", **data: str) -> Obje
                      "creationTimestamp": created},
         "data": {key: base64.b64encode(value.encode()).decode() for key, value in values.items()},
     }  # fmt: skip
-
-
-@pytest.fixture
-@asynccontextmanager
-async def rig() -> AsyncIterator[Rig]:
-    """Not started, so that tests can fill the servers first."""
-    async with serving(bookmark_seconds=0.1) as (server, cluster):
-        signaller = Recorder()
-        yield Rig(server, Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=RATES, pace=PACE), signaller)
 
 
 @clock.virtual

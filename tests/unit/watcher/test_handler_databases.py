@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import Object, order, plane, with_condition
-from tests.unit.watcher.test_handler import House
 from watcher.events.sources import sources_of
 from workflows.api.kinds import (
     CLUSTER_SECRET_STORE,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.watcher.handlers import DELETING, House
 from tests.support.watcher.objects import (
     Object,
     child,
@@ -17,7 +18,6 @@ from tests.support.watcher.objects import (
     service,
     with_condition,
 )
-from tests.unit.watcher.test_handler import DELETING, House
 from watcher.events.sources import sources_of
 from workflows.api.kinds import (
     CONTROL_PLANE,

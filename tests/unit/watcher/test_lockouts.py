@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 from tests.support import clock
 from tests.support.expiry import DAY, credential
 from tests.support.waiting import until
+from tests.support.watcher.engine import rig  # noqa: F401
 from tests.support.watcher.objects import child, order, plane, ready, ref
 from tests.support.watcher.running import running
-from tests.unit.watcher.test_engine import rig  # noqa: F401
 from watcher.queue.signals import SignalNotAccepted
 from workflows.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
 from workflows.reconcile.order import OrderRef

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.watcher.dependencies import signalled
+from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import order, ready
-from tests.unit.watcher.test_dependencies import signalled
-from tests.unit.watcher.test_handler import House
 from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY as ENTRY
 from workflows.api.kinds import KEYSTONE_PROJECT as PROJECT
 from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT as ROLE

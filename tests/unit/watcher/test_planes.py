@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from tests.support.watcher.objects import Object, order, plane, ready, with_condition
-from tests.unit.watcher.test_handler import House
+from tests.support.watcher.handlers import House
+from tests.support.watcher.objects import Object, order, plane, plane_with_database, ready, with_condition
 from workflows.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_PROJECT,
@@ -20,14 +20,6 @@ from workflows.api.tenant_store import MISSING_STORES
 from workflows.registry import with_planes
 
 SERVED = "project service database far role user"
-
-
-def plane_with_database(generation: int) -> Object:
-    found = plane(generation=generation)
-    found["spec"]["infrastructure"] = {"database": {"clusterRef": {"name": "mariadb"}}}
-    found["spec"]["namespaceAssignments"].append({"namespace": "empty"})
-    found["status"]["conditions"].append({"type": "DBCredentialsReady", "status": "True"})
-    return found
 
 
 @pytest.mark.parametrize(

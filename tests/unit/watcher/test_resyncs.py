@@ -11,8 +11,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support import clock
+from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, secret, with_condition
-from tests.unit.watcher.test_handler import House
 from watcher.queue.overdue import signal_overdue
 from watcher.queue.resyncs import PeriodicResyncs
 from watcher.queue.signals import SignalNotAccepted

@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support import clock
-from tests.unit.watcher.test_leader import Leases
+from tests.support.watcher.leases import Leases
 from watcher.leader import NAME, Leader
 from watcher.standalone import lease
 from watcher.standalone.lease import SoleLeader

@@ -13,8 +13,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from tests import ROOT
 from tests.support.expiry import DAY, HOUR, SECOND, credential
 from tests.support.telemetry import Told
+from tests.support.watcher.handlers import FINALIZER, House
 from tests.support.watcher.objects import Object, child, order, ref
-from tests.unit.watcher.test_handler import FINALIZER, House
 from watcher.index.statistics import NOT_OBSERVED, OTHER, OrderStatistics, reasons_of
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 from workflows.reconcile.order import OrderRef

@@ -8,8 +8,8 @@ from contextlib import asynccontextmanager
 import pytest
 
 from tests.support import clock
+from tests.support.watcher.handlers import DELETING, House
 from tests.support.watcher.objects import Recorder, order
-from tests.unit.watcher.test_handler import DELETING, House
 from watcher.queue.blocked_deletions import signal_blocked
 from watcher.queue.workqueue import WorkQueue
 from workflows.api import kinds

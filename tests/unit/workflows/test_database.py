@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from tests.support.decisions.databases import Object, order, ordered, plane
 from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, SECRET, SERVICE_ACCOUNT
 from workflows.api.openbao import CLIENT_KEYS, OpenBaoAddress, VaultProvider
 from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
@@ -24,30 +24,10 @@ from workflows.reconcile import gates as shared
 from workflows.reconcile.decision import Decision, WriteOperation
 from workflows.reconcile.naming import FIELD_MANAGER
 from workflows.reconcile.observed import ObjectKey, Observed, fingerprint
-from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import Verdict
 
-Object = dict[str, Any]
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 READY = {"conditions": [{"type": "Ready", "status": "True", "reason": "Ready"}]}
-
-
-def order(name: str = "reports-db", namespace: str = "team-a", cluster: str = "") -> OrderRef:
-    return OrderRef(kind="MariaDBDatabase", cluster=cluster, namespace=namespace, name=name)
-
-
-def plane(**spec: Any) -> ControlPlane:
-    body: Object = {
-        "metadata": {"name": "cp", "namespace": "openstack"},
-        "spec": {"infrastructure": {"database": {"clusterRef": {"name": "mariadb"}}}, **spec},
-        "status": {"conditions": [{"type": "DBCredentialsReady", "status": "True"}]},
-    }
-    return ControlPlane.model_validate(body)
-
-
-def ordered(ref: OrderRef | None = None, of: ControlPlane | None = None, **spec: Any) -> DatabaseOrder:
-    declared = MariaDBDatabaseSpec.model_validate({"controlPlaneRef": {"name": "cp"}, **spec})
-    return DatabaseOrder(ref=ref or order(), uid="u1", spec=declared, plane=of or plane())
 
 
 class Scene:

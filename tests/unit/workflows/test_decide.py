@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.decisions.proofs import once_proved
 from tests.support.things import (
     ABSENT,
     AMBIGUOUS,
@@ -25,7 +26,6 @@ from tests.support.things import (
     project_name,
     stopped,
 )
-from tests.unit.workflows.proofs import once_proved
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, LEASE
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec

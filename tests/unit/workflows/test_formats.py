@@ -1,12 +1,11 @@
 """The formats of `spec.secret` give their readers the same text, whatever it contains."""
 
-import re
-
 from hypothesis import example, given
 from hypothesis import strategies as st
 from sqlalchemy import make_url
 
-from tests.unit.workflows.test_database import ordered
+from tests.support.decisions.databases import ordered
+from tests.support.gcfg import gcfg
 from workflows.api.secret import LoginSecretSpec
 from workflows.delivery.address import Address
 from workflows.logins import clouds, formats
@@ -16,15 +15,6 @@ ODD = "a \"b\" 'c' $d #e ;f \\g %h @i:/j? ü"
 TEXTS = st.text(st.characters(exclude_categories=("Cs", "Cc"), include_characters="\n\t"), min_size=1)
 CLOUD = clouds.Cloud(name="mine", auth_url="https://keystone.example.org/v3", region="West", interface="public")
 BOTH = LoginSecretSpec(formats=("Env", "CloudConf"))
-
-
-def gcfg(text):
-    """The options of the section Global, by the grammar in gcfg's documentation. Any other line fails."""
-    section, *lines, end = text.split("\n")
-    assert (section, end) == ("[Global]", "")
-    escapes = {"\\": "\\", '"': '"', "n": "\n", "t": "\t"}
-    options = [re.fullmatch(r'([a-z][a-z0-9-]*) = "((?:[^"\\]|\\[\\"nt])*)"', line).groups() for line in lines]
-    return {name: re.sub(r"\\(.)", lambda found: escapes[found[1]], value) for name, value in options}
 
 
 @given(TEXTS)

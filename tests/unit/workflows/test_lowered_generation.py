@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
+from tests.support.decisions.generations import Story
+from tests.support.decisions.service_orders import DONE, Live
+from tests.support.decisions.tenants import MINIMAL, children
 from tests.support.tenants import USER
-from tests.unit.workflows.services.orders import DONE, Live
-from tests.unit.workflows.test_generations import Story
-from tests.unit.workflows.test_tenants import MINIMAL, children
 from workflows.api.kinds import KORC_USER, SECRET
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.keystone.manifests import managed

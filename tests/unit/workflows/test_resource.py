@@ -7,6 +7,8 @@ from typing import Any
 
 import pytest
 
+from tests.support.decisions.proofs import once_proved
+from tests.support.decisions.service_orders import DONE, NOTHING_SWEPT, Live, does
 from tests.support.registration import P, account, catalog
 from tests.support.things import (
     ABSENT,
@@ -21,8 +23,6 @@ from tests.support.things import (
     project_name,
     stopped,
 )
-from tests.unit.workflows.proofs import once_proved
-from tests.unit.workflows.services.orders import DONE, NOTHING_SWEPT, Live, does
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, SECRET
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 from dataclasses import replace
-from datetime import timedelta
 from fractions import Fraction
 from typing import Any
 
@@ -13,20 +12,18 @@ import yaml
 from pydantic import ValidationError
 
 from tests.support import reference_orders as given
+from tests.support.decisions.service_orders import DONE, Live
+from tests.support.decisions.tenants import HOUR, MINIMAL, children, inputs, membership
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, labels, prefix
 from tests.support.things import NOW, plane
-from tests.unit.workflows.services.orders import DONE, Live
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import SECRET
 from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
-from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.rotation import Schedule
-from workflows.children.manifests import Manifests
 from workflows.delivery import backup
-from workflows.keystone.membership import Membership
 from workflows.keystoneapplicationcredential import decide as credential
 from workflows.keystoneroleassignment import manifests as assignment
 from workflows.keystoneroleassignment.refusals import check_consent
@@ -38,28 +35,8 @@ from workflows.logins.delivery import not_published
 from workflows.logins.restriction import RestrictionImports
 from workflows.reconcile.decision import WriteOperation
 from workflows.reconcile.observed import Body, ObjectKey, Observed
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import ObservedOrder, StepInput
-from workflows.registry import REGISTRY
 
-HOUR = timedelta(hours=1)
-MINIMAL = {"controlPlaneRef": {"name": "cp"}, "userRef": {"name": "shop"}, "projectRef": {"name": "shop"}}
 SERVICE_URL = "http://cp-keystone.openstack.svc:5000/v3"
-
-
-def inputs(kind: str, cluster: str = "", **spec: Any) -> StepInput:
-    ref = OrderRef(kind=kind, cluster=cluster, namespace="team-a", name="shop")
-    return StepInput(ref=ref, order=ObservedOrder(uid="uid-1", spec=MINIMAL | spec), plane=plane())
-
-
-def children(kind: str, cluster: str = "") -> Manifests:
-    return Manifests(REGISTRY[kind].marks(inputs(kind, cluster).ref, "uid-1"), plane())
-
-
-def membership(cluster: str = "") -> Membership:
-    return Membership(
-        "ann", KeystoneUserStatus(), children(USER, cluster), KeystoneProjectStatus(), children(PROJECT, cluster)
-    )
 
 
 def plane_with(**spec: Any) -> ControlPlane:

@@ -20,16 +20,16 @@ from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection import claims
 from activities.projection.errors import StepExpired
 from tests.support import clock
+from tests.support.decisions.databases import plane
+from tests.support.decisions.objects import seen
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.steps.admission import Registered
+from tests.support.steps.contexts import context, put
+from tests.support.steps.databases import database_context
 from tests.support.stories.databases import SCHEMA, Databases
+from tests.support.stories.first_order import lose, provisioned
 from tests.support.stories.tenants import reported
 from tests.support.world import run, run_attempt
-from tests.unit.activities.guards.steps import context, put
-from tests.unit.activities.guards.stories import lose, provisioned
-from tests.unit.activities.guards.test_admission import Registered
-from tests.unit.activities.guards.test_databases import database_context
-from tests.unit.workflows.guards.objects import seen
-from tests.unit.workflows.test_database import plane
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, MARIADB, MARIADB_DATABASE, VAULT_DYNAMIC_SECRET
 from workflows.api.requests import ROTATE_NOW
 from workflows.mariadbdatabase.credential import revocation_due

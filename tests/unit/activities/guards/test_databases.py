@@ -17,19 +17,16 @@ from activities.kinds.mariadbdatabase.context import DatabaseContext, reissuing_
 from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection import claims
 from tests.support import clock
-from tests.unit.activities.guards.steps import context, has_written, put, with_order, writes_only_under_guard
-from tests.unit.workflows.guards.objects import seen
-from tests.unit.workflows.test_database import plane
+from tests.support.decisions.databases import plane
+from tests.support.decisions.objects import seen
+from tests.support.steps.contexts import context, has_written, put, with_order, writes_only_under_guard
+from tests.support.steps.databases import database_context
 from workflows.api.kinds import LEASE, MARIADB_DATABASE, SECRET
 from workflows.api.openbao import CLIENT
 from workflows.mariadbdatabase import manifests
 from workflows.mariadbdatabase.removal import SchemaDisposition
 from workflows.mariadbdatabase.users import DatabaseUsers
 from workflows.reconcile.observed import reference
-
-
-def database_context(**order: Any) -> DatabaseContext:
-    return DatabaseContext.of(context(MARIADB_DATABASE, over=plane(), **order))
 
 
 async def drop(fate: SchemaDisposition, *results: object, had_database: bool = True, **order: Any) -> SchemaDisposition:

@@ -7,8 +7,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from tests.support.things import NOW, condition, plane
-from tests.unit.workflows.guards.objects import (
+from tests.support.decisions.objects import (
     CHILDREN,
     ID,
     MARKS,
@@ -36,6 +35,7 @@ from tests.unit.workflows.guards.objects import (
     with_status,
     writes,
 )
+from tests.support.things import NOW, condition, plane
 from workflows.api import lockout, probed_login
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_USER, PUSH_SECRET, SECRET

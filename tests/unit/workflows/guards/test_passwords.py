@@ -5,9 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from tests.support.registration import account, registration
-from tests.support.things import NOW, condition
-from tests.unit.workflows.guards.objects import (
+from tests.support.decisions.objects import (
     LATCHED,
     LOGIN_REJECTED,
     REJECTED,
@@ -32,6 +30,8 @@ from tests.unit.workflows.guards.objects import (
     with_spec,
     without_login,
 )
+from tests.support.registration import account, registration
+from tests.support.things import NOW, condition
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
 from workflows.api.orders.keystoneservice import AccountStatus

@@ -5,8 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
-from tests.support.things import ABSENT, NOW, condition, plane
-from tests.unit.workflows.guards.objects import (
+from tests.support.decisions.objects import (
     CHILDREN,
     ID,
     MARKS,
@@ -29,6 +28,7 @@ from tests.unit.workflows.guards.objects import (
     without_login,
     writes,
 )
+from tests.support.things import ABSENT, NOW, condition, plane
 from workflows.api import probed_login
 from workflows.api.child import Child
 from workflows.api.controlplane import ACCEPT, ControlPlane

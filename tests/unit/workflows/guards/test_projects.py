@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.workflows.guards.objects import (
+from tests.support.decisions.objects import (
     CHILDREN,
     ID,
     MARKS,

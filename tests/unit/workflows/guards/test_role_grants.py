@@ -6,8 +6,7 @@ import json
 from dataclasses import replace
 from typing import Any
 
-from tests.support.things import ABSENT, NOW, order, project_manifests
-from tests.unit.workflows.guards.objects import (
+from tests.support.decisions.objects import (
     CHILDREN,
     ID,
     MARKS,
@@ -36,6 +35,7 @@ from tests.unit.workflows.guards.objects import (
     with_spec,
     writes,
 )
+from tests.support.things import ABSENT, NOW, order, project_manifests
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus

@@ -5,9 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from tests.support.registration import account, catalog, registration
-from tests.support.things import ABSENT
-from tests.unit.workflows.guards.objects import (
+from tests.support.decisions.accounts import ACCOUNT, OWNER, USER
+from tests.support.decisions.objects import (
     CHILDREN,
     ID,
     MARKS,
@@ -39,6 +38,8 @@ from tests.unit.workflows.guards.objects import (
     with_status,
     writes,
 )
+from tests.support.registration import account, catalog
+from tests.support.things import ABSENT
 from workflows.api.child import Child
 from workflows.api.kinds import (
     KORC_ENDPOINT,
@@ -65,7 +66,6 @@ from workflows.keystoneservice.kind import PROVISION_CATALOG
 from workflows.logins import passwords
 from workflows.reconcile.decision import WriteOperation
 
-OWNER = registration()
 CATALOG = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
 ENTRY = replace(manifests.entry(OWNER, CATALOG), children=CHILDREN)
 SERVICE = live(ENTRY.service)
@@ -73,8 +73,6 @@ REGION = live(ENTRY.region)
 PLAIN_BODY = ENTRY.endpoint(ENTRY.endpoints[0])
 PLAIN = annotated(live(PLAIN_BODY), {"c5c3.io/keystone-id": ID})
 REGIONAL = with_status(live(ENTRY.regional_endpoint(ENTRY.endpoints[0])), id=OTHER_ID)
-ACCOUNT = account("member", create=True)
-USER = live(manifests.user(OWNER, ACCOUNT, 1, "1"))
 PROJECT = live(manifests.project(OWNER, ACCOUNT))
 
 

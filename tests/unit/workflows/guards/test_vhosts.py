@@ -8,8 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.things import NOW, condition
-from tests.unit.workflows.guards.objects import (
+from tests.support.decisions.objects import (
     CHILDREN,
     ORDER,
     PLANE,
@@ -31,6 +30,7 @@ from tests.unit.workflows.guards.objects import (
     with_status,
     writes,
 )
+from tests.support.things import NOW, condition
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
+from tests.support.decisions.service_orders import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from tests.support.registration import P, account, eight_hex
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
-from tests.unit.workflows.services.orders import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
 from workflows.api.orders.keystoneservice import Account, AccountStatus

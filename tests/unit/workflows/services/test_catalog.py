@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from tests.support.decisions.service_orders import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from tests.support.registration import P, catalog
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
-from tests.unit.workflows.services.orders import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from workflows.api.orders.keystoneservice import Catalog
 from workflows.children.removal import RemovalDecision
 from workflows.keystoneservice import manifests

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
+from tests.support.decisions.proofs import once_proved
+from tests.support.decisions.service_orders import DONE, Live, does
 from tests.support.registration import P, account, catalog, eight_hex, registration
 from tests.support.things import plane
-from tests.unit.workflows.proofs import once_proved
-from tests.unit.workflows.services.orders import DONE, Live, does
 from workflows.api.meta import Model
 from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
 from workflows.children.removal import decide_removal

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
+from tests.support.decisions.service_orders import Live, does
 from tests.support.kinds import KINDS
 from tests.support.registration import P
 from tests.support.things import NOW, condition
-from tests.unit.workflows.services.orders import Live, does
 from workflows.api.child import Child
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET
 from workflows.api.secret import SecretMetadata

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
+from tests.support.decisions.proofs import once_proved
+from tests.support.decisions.service_orders import DONE, Live, does
 from tests.support.registration import FULL, P, everything, spec
 from tests.support.things import ABSENT, AVAILABLE, NOW, REFUSED, condition, plane, stopped
-from tests.unit.workflows.proofs import once_proved
-from tests.unit.workflows.services.orders import DONE, Live, does
 from workflows.api.kinds import (
     KORC_APPLICATION_CREDENTIAL,
     KORC_ENDPOINT,

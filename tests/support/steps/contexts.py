@@ -13,8 +13,8 @@ import pytest
 from activities.clients.kube.clusters import Clusters
 from activities.projection.errors import StepObsolete
 from activities.step.context import StepContext
+from tests.support.decisions.objects import ORDER, inputs
 from tests.support.fakes.apiserver import FakeApiServer
-from tests.unit.workflows.guards.objects import ORDER, inputs
 from workflows.api.kinds import KEYSTONE_PROJECT, Kind
 from workflows.reconcile.observed import Body, ObjectKey
 from workflows.registry import REGISTRY

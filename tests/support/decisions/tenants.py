@@ -1,0 +1,34 @@
+"""Builds the inputs for decisions on users, role assignments and application credentials."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+from tests.support.tenants import PROJECT, USER
+from tests.support.things import plane
+from workflows.api.orders.keystoneproject import KeystoneProjectStatus
+from workflows.api.orders.keystoneuser import KeystoneUserStatus
+from workflows.children.manifests import Manifests
+from workflows.keystone.membership import Membership
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.payloads import ObservedOrder, StepInput
+from workflows.registry import REGISTRY
+
+HOUR = timedelta(hours=1)
+MINIMAL = {"controlPlaneRef": {"name": "cp"}, "userRef": {"name": "shop"}, "projectRef": {"name": "shop"}}
+
+
+def inputs(kind: str, cluster: str = "", **spec: Any) -> StepInput:
+    ref = OrderRef(kind=kind, cluster=cluster, namespace="team-a", name="shop")
+    return StepInput(ref=ref, order=ObservedOrder(uid="uid-1", spec=MINIMAL | spec), plane=plane())
+
+
+def children(kind: str, cluster: str = "") -> Manifests:
+    return Manifests(REGISTRY[kind].marks(inputs(kind, cluster).ref, "uid-1"), plane())
+
+
+def membership(cluster: str = "") -> Membership:
+    return Membership(
+        "ann", KeystoneUserStatus(), children(USER, cluster), KeystoneProjectStatus(), children(PROJECT, cluster)
+    )

@@ -1,0 +1,23 @@
+"""Reads and rotates the password of a KeystoneService's account."""
+
+from __future__ import annotations
+
+from base64 import b64decode
+
+from activities.clients.kube.cluster import Object
+from tests.support.services import Registered
+from workflows.keystoneservice.delivering import delivery
+from workflows.logins.passwords import GENERATION
+from workflows.reconcile.order import OrderRef
+
+
+async def nudge(registered: Registered, ref: OrderRef, value: str = "") -> Object:
+    """Requests a new password as a user would."""
+    hand, name = registered.hand(ref, "user")
+    mark = {"metadata": {"annotations": {GENERATION: value}}}
+    return await registered.admin.patch(hand.kind, registered.world.plane_ns, name, mark)
+
+
+async def password(registered: Registered, ref: OrderRef, generation: int = 1) -> str | None:
+    data = await registered.secret(registered.world.plane_ns, delivery.password_name(ref, generation))
+    return None if data is None else b64decode(data["password"]).decode()

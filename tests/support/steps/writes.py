@@ -1,0 +1,41 @@
+"""Performs a step's writes on an API server in memory."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from activities.kinds.keystoneservice.context import ServiceContext
+from activities.step.context import StepContext
+from tests.support.decisions.objects import CHILDREN
+from tests.support.steps.contexts import context, put
+from workflows.api.kinds import KEYSTONE_SERVICE, KORC_PROJECT, PUSH_SECRET
+from workflows.children.removal import RemovalDecision
+from workflows.keystone import manifests
+from workflows.reconcile.decision import Write
+from workflows.reconcile.observed import Body
+
+PROJECT = manifests.managed(CHILDREN, KORC_PROJECT, "project", {"name": "atlas"})
+PUSH = {**CHILDREN.child(PUSH_SECRET, "backup"), "spec": {"deletionPolicy": "Delete"}}
+
+
+def once(*planned: Write) -> Any:
+    """A decision that requests these writes in its first round."""
+    rounds = iter([planned])
+    return lambda _seen: RemovalDecision(writes=next(rounds, ()))
+
+
+async def perform(ctx: StepContext, *planned: Write) -> None:
+    async with await ctx.projection() as projection:
+        await projection.get(PROJECT)
+        await projection.drive(once(*planned))
+
+
+async def put_deleting(ctx: StepContext, body: Body) -> None:
+    meta = (await put(ctx, body, finalizers=["example.org/hold"]))["metadata"]
+    await ctx.management.delete(body["kind"], meta.get("namespace"), meta["name"], meta["uid"])
+
+
+def service_context(status: Body | None = None, **account: Any) -> ServiceContext:
+    return ServiceContext.of(
+        context(KEYSTONE_SERVICE, status={"account": status}, account={"project": {"name": "atlas"}, **account})
+    )

@@ -1,0 +1,66 @@
+"""Runs `revoke` and its undo in a story."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+from activities.lockout.activity import LockoutEnforcer
+from activities.lockout.passes import LockoutPassRunner
+from tests.support.world import run
+from worker.cli import kubeconfig
+from worker.cli.revoke import revoke
+from workflows.api.kinds import LEASE
+from workflows.api.lockout import LABELS, Lockout
+from workflows.lockout.contract import LeaseRef
+from workflows.registry import REGISTRY
+
+
+async def command(story, namespace="team-a", context=None, **options):
+    """Runs `revoke`, by default without waiting. Returns the exit code."""
+    reach = SimpleNamespace(registry=REGISTRY, clusters=AsyncMock(return_value=story.world.clusters))
+    reach.settings = SimpleNamespace(cluster_options=kubeconfig.options(None, context))
+    given = {"cluster": "", "plane": None, "undo": False, "disable_projects": False, "yes": True, "output": "text"}
+    return await revoke.run(reach, namespace=namespace, **({"timeout": 0} | given | options))
+
+
+async def followed(story, **options):
+    """Runs `revoke` while the worker carries it out. Returns the exit code."""
+    waiting = asyncio.create_task(command(story, timeout=600, **options))
+    await asyncio.sleep(1)
+    await settle(story)
+    return await waiting
+
+
+async def recorded(story):
+    leases = (await story.admin.list(LEASE, story.plane, labels=LABELS))["items"]
+    return Lockout.of(leases[0]) if leases else None
+
+
+async def one_pass(story):
+    lease = LeaseRef(namespace=story.plane, name=(await recorded(story)).name)
+    await run(LockoutEnforcer(story.world.clusters, REGISTRY, LockoutPassRunner(story.world.steps)).enforce, lease)
+    return await recorded(story)
+
+
+async def settle(story):
+    """Passes take turns with the orders and the controllers."""
+    for _ in range(60):
+        lockout = await one_pass(story)
+        await story.turns(1, 4)
+        if lockout.settled:
+            return lockout.report
+    raise AssertionError(lockout.report)
+
+
+async def revoked(story):
+    await command(story)
+    report = await settle(story)
+    assert all(each.done for each in report.accesses), report
+
+
+async def undone(story):
+    """The messages for what has not come back, by order."""
+    await command(story, undo=True)
+    return {each.order: each.message for each in (await settle(story)).accesses if not each.done}

@@ -1,0 +1,9 @@
+"""Reads which orders an event has signaled."""
+
+from __future__ import annotations
+
+from tests.support.watcher.handlers import House
+
+
+def signalled(house: House) -> str:
+    return " ".join(sorted(ref.name for ref in house.changed()))
