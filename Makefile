@@ -7,11 +7,12 @@ INSTANCE ?= $(if $(FORM),clustered,demo)
 PREFIX ?= ~/.local
 DESTINATION = $(patsubst ~%,$(HOME)%,$(PREFIX))
 RUN = .venv/bin/python
-# Only make's command line sets these two, so that a variable of the environment cannot shorten a run.
+# Only make's command line sets these three, so that a variable of the environment cannot shorten a run.
 PHASES =
+KIND =
 KEEP_GOING = 0
-SELECTION = $(PHASES) $(if $(filter-out 0,$(KEEP_GOING)),--keep-going)
-$(if $(and $(PHASES),$(ARGS)),$(error give either PHASES or ARGS))
+SELECTION = $(PHASES) $(if $(KIND),--kind $(KIND)) $(if $(filter-out 0,$(KEEP_GOING)),--keep-going)
+$(if $(and $(PHASES)$(KIND),$(ARGS)),$(error give only one of PHASES, KIND and ARGS))
 COMPILE = uv pip compile --quiet --generate-hashes --no-emit-index-url --no-header --python-version 3.11 --no-emit-package c5c3-orders --no-emit-package certifi
 NEW_VENV = $(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "Python 3.11 or newer is needed: set PYTHON=python3.11")' && $(PYTHON) -m deploy.local.bootstrap
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
@@ -26,7 +27,7 @@ install:                          ## the command line, in PREFIX/bin; its packag
 	@$(NEW_VENV) "$(DESTINATION)/lib/c5c3-orders"
 	@"$(DESTINATION)/lib/c5c3-orders/bin/python" -m deploy.install "$(DESTINATION)/bin"
 
-test: .venv/ready                 ## checks, tests without a cluster, every kind's life on the stack; or pytest with ARGS
+test: .venv/ready                 ## checks, tests without a cluster, every kind's life on the stack; or one KIND, or pytest with ARGS
 	$(if $(ARGS),$(RUN) -m pytest -m "not prove" $(ARGS),$(RUN) -m tests.run quick $(SELECTION))
 
 test-all: history .venv/ready     ## `make test`, then `make test-rest`: the tests of CI

@@ -68,7 +68,7 @@ def _files(folder: str, *names: str) -> tuple[str, ...]:
 _RANDOM_STORIES = "unit/stories/test_ownership.py::test_more_random_stories_keep_the_invariants"
 _PACKAGING = (
     *_files("unit/deploy", "render", "packages", "wheel", "standalone", "values", "people", "alerts", "migration"),
-    "unit/cli/test_printed_manifests.py::test_install_prints_the_charts_definitions_rights_and_policies",
+    "unit/cli/manifests/test_printed_manifests.py::test_install_prints_the_charts_definitions_rights_and_policies",
     "unit/docs/test_pages.py::test_sphinx_build_has_no_warning",
 )
 _ONE_OUTAGE_OF_EACH_SYSTEM = (
@@ -98,7 +98,12 @@ _REFUSED_OR_FOREIGN_RIGHTS = (
 CHECK = (
     Phase(
         "pure",
-        ("unit/workflows", "unit/kinds", "unit/docs", "unit/interface/test_stored_texts.py"),
+        (
+            "unit/workflows",
+            *_files("unit/kinds", "declarations", "provision", "registry"),
+            "unit/docs",
+            "unit/interface/test_stored_texts.py",
+        ),
         without=("prove",),
         clusters=False,
         borrows=True,
@@ -107,7 +112,7 @@ CHECK = (
 QUICK = (
     Phase(
         "unit",
-        ("temporal/replay", "unit/stack", "unit/activities", "unit/workflows", "unit/stories", "unit"),
+        ("temporal/replay", "unit/stack", "unit/activities", "unit/stories", "unit/kinds", "unit"),
         processes=3,  # one more than the cores, because some tests wait for servers and timeouts
         without=("prove",),
         clusters=False,

@@ -16,7 +16,7 @@ import time
 import xml.etree.ElementTree as ElementTree
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
@@ -28,6 +28,7 @@ from deploy.local.files import alone
 from deploy.local.part import PartError
 from deploy.local.processes import GO_RUNTIME
 from deploy.local.show import shown
+from tests import ROOT
 from tests.phases import INSTANCES, PHASES, QUICK, TIERS, Phase
 from tests.support.stack.leaks import LeakError
 from tests.support.stack.session import shared_stack
@@ -257,18 +258,38 @@ def summary(results: Results, seconds: float) -> str:
     return "\n".join(["", *lines, f"{counts} in {duration(seconds)}"])
 
 
+def phases_of_kind(kind: str) -> list[Phase]:
+    """Returns the quick phases without a cluster, restricted to the kind's folders."""
+    folders = {"unit": f"unit/kinds/{kind}", "steps": f"api/steps/{kind}"}
+    return [
+        replace(PHASES[name], paths=(folder,), processes=2, splits_files=True)
+        for name, folder in folders.items()
+        if (ROOT / "tests" / folder).is_dir()
+    ]
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.run", description=__doc__)
     parser.add_argument("tier", choices=TIERS)
     parser.add_argument("phases", nargs="*", help="run only these phases, without the static checks")
     parser.add_argument("--keep-going", action="store_true", help="run every test, however many fail")
+    kinds = sorted(
+        file.parent.name for file in ROOT.glob("workflows/*/workflow.py") if file.with_name("kind.py").exists()
+    )
+    parser.add_argument("--kind", type=str.lower, choices=kinds, help="run only the quick tests of this kind")
     given = parser.parse_args()
+    if given.kind and (given.tier != "quick" or given.phases):
+        parser.error("KIND works only with `make test`, and without PHASES")
     names = [phase.name for phase in TIERS[given.tier]]
     for name in given.phases:
         if name not in names:
             parser.error(f"this command has no phase {name!r}; choose from {', '.join(names)}")
     phases = [PHASES[name] for name in given.phases] or TIERS[given.tier]
     checks = given.tier in ("check", "quick", "all") and not given.phases
+    if given.kind:
+        phases, checks = phases_of_kind(given.kind), False
+        if not phases:
+            parser.error(f"tests/unit/kinds/{given.kind} does not exist")
     if sys.platform == "linux":
         # Inherited by all servers: a process that wakes up does not interrupt another, which saves context switches.
         with suppress(OSError):

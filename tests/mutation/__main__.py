@@ -15,7 +15,8 @@ from tests import ROOT
 from tests.mutation.mutants import Mutant, find
 from tests.mutation.runner import Results, Runner
 
-UNIT_TESTS = ("workflows", "activities/guards", "activities/test_guard.py", "stories")
+_STEPS = (f"activities/{layer}" for layer in ("keystone", "lockout", "orders", "projection"))
+UNIT_TESTS = ("workflows", *_STEPS, "kinds", "stories")
 SUITES = (
     ("--phase=unit", *(f"tests/unit/{path}" for path in UNIT_TESTS)),
     ("--phase=steps", "--in-memory", "tests/api/steps"),

@@ -120,7 +120,7 @@ async def holding(moment: str, folder: Path) -> AsyncIterator[Holder]:
         (given / "kubeconfig").write_text(yaml.safe_dump(kubeconfig))
         around = {"HOME": str(home), "TMPDIR": str(folder / "tmp"), "PATH": os.environ["PATH"]}
         process = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "tests.unit.activities.holder", moment,
+            sys.executable, "-m", "tests.unit.activities.clients.holder", moment,
             cwd=ROOT, env={**around, "PYTHONDONTWRITEBYTECODE": "1"},
             stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
         )  # fmt: skip

@@ -1,1 +1,0 @@
-"""Tests of the single conditions in `activities` that guard a write, on an API server in memory."""
