@@ -65,10 +65,14 @@ def _files(folder: str, *names: str) -> tuple[str, ...]:
     return tuple(f"{folder}/test_{name}.py" for name in names)
 
 
-_RANDOM_STORIES = "unit/stories/test_ownership.py::test_more_random_stories_keep_the_invariants"
+_MORE_SEEDS = (
+    "unit/stories/test_ownership.py::test_more_random_stories_keep_the_invariants",
+    "unit/kinds/keystoneapplicationcredential/test_generations.py::test_more_random_events",
+)
 _PACKAGING = (
     *_files("unit/deploy", "render", "packages", "wheel", "standalone", "values", "people", "alerts", "migration"),
     "unit/cli/manifests/test_printed_manifests.py::test_install_prints_the_charts_definitions_rights_and_policies",
+    "unit/stack/test_bootstrap.py",
     "unit/docs/test_pages.py::test_sphinx_build_has_no_warning",
 )
 _ONE_OUTAGE_OF_EACH_SYSTEM = (
@@ -131,7 +135,7 @@ QUICK = (
 REST = (
     Phase(
         "no-cluster",
-        (_RANDOM_STORIES, "unit/stories/test_year.py", "temporal/workflows", "temporal", *_PACKAGING),
+        (*_MORE_SEEDS, "unit/stories/test_year.py", "temporal/workflows", "temporal", *_PACKAGING),
         processes=3,
         without=("prove",),
         clusters=False,
@@ -186,7 +190,7 @@ PROVE = (
     Phase(
         "outages",
         (
-            *_files("e2e/tools", "six_services", "audit"),
+            *_files("e2e/tools", "six_services", "deployment_tools", "audit"),
             "e2e/outages/test_nova.py",
             *_files("e2e/outages", "slow_requests", "replicated_mariadb", "broker_tls", "audit", "keystone_rules"),
             "e2e/outages",

@@ -18,7 +18,7 @@ from tests.support.fakes.rules import VERSIONS
 from tests.support.stories.known import KINDS, KNOWN, play_seed, undisturbed
 from tests.support.stories.story import Story
 
-QUICK = 5
+QUICK = 1
 """The number of random stories of each kind in `make test`."""
 
 

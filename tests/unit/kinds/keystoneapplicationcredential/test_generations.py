@@ -91,9 +91,17 @@ def test_after_a_lost_status_the_grace_period_goes_to_the_last_working_generatio
     assert (story.status.previous_generation, sorted(story.credentials)) == (1, [1, 3])
 
 
-@pytest.mark.parametrize("seeds", range(0, 200, 50))
-def test_random_events_spare_the_delivered_credential_and_converge(seeds: int) -> None:
-    for seed in range(seeds, seeds + 50):
+def test_random_events_spare_the_delivered_credential_and_converge() -> None:
+    check_random_events(range(20))
+
+
+@pytest.mark.parametrize("first", range(20, 200, 20))
+def test_more_random_events(first: int) -> None:
+    check_random_events(range(first, first + 20))
+
+
+def check_random_events(seeds: range) -> None:
+    for seed in seeds:
         print("seed", seed)
         story = Story()
         disturb(story, random.Random(seed))
