@@ -6,8 +6,11 @@ import asyncio
 
 import pytest
 
+from tests.support.stack.restricted_admin import plane
 from tests.support.stack.stage import unique
 from tests.support.stack.tenants import Tenant
+
+__all__ = ["plane"]  # a fixture
 
 pytestmark = pytest.mark.timeout(900)
 

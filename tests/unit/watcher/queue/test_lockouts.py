@@ -8,7 +8,6 @@ from datetime import UTC, datetime
 from tests.support import clock
 from tests.support.expiry import DAY, credential
 from tests.support.waiting import until
-from tests.support.watcher.engine import rig  # noqa: F401
 from tests.support.watcher.objects import child, order, plane, ready, ref
 from tests.support.watcher.running import running
 from watcher.queue.signals import SignalNotAccepted
@@ -26,7 +25,7 @@ def lease(phase: LockoutPhase | None = None):
 
 
 @clock.virtual
-async def test_lockout_request_starts_its_run_and_its_phases_signal_the_namespaces_orders(rig):  # noqa: F811
+async def test_lockout_request_starts_its_run_and_its_phases_signal_the_namespaces_orders(rig):
     rig.server.objects = [ready(order()), ready(order("other", "team-b"))]
     rig.server.of("controlplanes").objects = [plane()]
     leases, signaller = rig.server.of("leases"), rig.signaller
@@ -51,7 +50,7 @@ async def test_lockout_request_starts_its_run_and_its_phases_signal_the_namespac
 
 
 @clock.virtual
-async def test_existing_lockout_is_signalled_after_the_start_as_soon_as_temporal_is_available(rig):  # noqa: F811
+async def test_existing_lockout_is_signalled_after_the_start_as_soon_as_temporal_is_available(rig):
     rig.server.of("controlplanes").objects = [plane()]
     rig.server.of("leases").objects = [lease(LockoutPhase.TAKEN)]
     rig.signaller.refusing = SignalNotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
@@ -62,7 +61,7 @@ async def test_existing_lockout_is_signalled_after_the_start_as_soon_as_temporal
 
 
 @clock.virtual
-async def test_lockout_starts_no_run_until_its_namespace_has_a_plane(rig):  # noqa: F811
+async def test_lockout_starts_no_run_until_its_namespace_has_a_plane(rig):
     rig.server.of("leases").objects = [lease()]
     async with running(rig.engine):
         await asyncio.sleep(30)
@@ -72,7 +71,7 @@ async def test_lockout_starts_no_run_until_its_namespace_has_a_plane(rig):  # no
 
 
 @clock.virtual
-async def test_expiry_of_a_frozen_order_is_not_exported_while_its_namespace_is_revoked(rig):  # noqa: F811
+async def test_expiry_of_a_frozen_order_is_not_exported_while_its_namespace_is_revoked(rig):
     frozen = OrderRef(kind="KeystoneApplicationCredential", cluster="", namespace="team-a", name="app")
     labels = {(frozen.kind, "NamespaceNotAssigned")}
     leases = rig.server.of("leases")
