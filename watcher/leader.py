@@ -72,7 +72,7 @@ class Leader:
             self.leading = True
             work = asyncio.ensure_future(lead())
             try:
-                await self._hold(work)
+                await self._keep_renewing(work)
             finally:
                 self.leading = False
                 work.cancel()
@@ -92,7 +92,7 @@ class Leader:
         if lease and (lease.get("spec") or {}).get("holderIdentity") == self._identity:
             await self._cluster.update(LEASE, self._with_holder(lease, holder=""))
 
-    async def _hold(self, work: asyncio.Future[None]) -> None:
+    async def _keep_renewing(self, work: asyncio.Future[None]) -> None:
         """Renews the Lease until it is lost, cannot be renewed in time, or `work` ends by itself."""
         renewed = time.monotonic()
         # The leader gives up after two thirds of the duration, so that it stops before another replica takes over.
@@ -193,7 +193,8 @@ class Leader:
         transitions = int(spec.get("leaseTransitions") or 0)
         if spec.get("holderIdentity") != holder:
             acquired = now
-            if holder:  # a release is no transition
+            # Releasing the Lease does not count as a change of leader.
+            if holder:
                 transitions += 1
         written = {
             **lease,

@@ -78,7 +78,8 @@ def _snapshot() -> GaugeValues:
     global _latest, _latest_at
     if time.monotonic() - _latest_at > _ONE_SCRAPE_SECONDS:
         _latest = _observe()
-        _latest_at = time.monotonic()  # the time after counting, which may take longer than the limit
+        # Take the time after `_observe`, because that call can itself take longer than `_ONE_SCRAPE_SECONDS`.
+        _latest_at = time.monotonic()
     return _latest
 
 

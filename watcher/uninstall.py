@@ -40,7 +40,9 @@ async def orders_left(settings: WatcherSettings) -> list[str]:
             try:
                 target = await connect_target(name, kubeconfig_of(secret))
                 try:
-                    await target.server_version()  # another server's 404 would read as a cluster without orders
+                    # Check that this is a Kubernetes API server, because 404s from any other server would look like a
+                    # cluster without orders.
+                    await target.server_version()
                     obstacles += await _obstacles_on(target, namespaces_of(secret) or [None])
                 finally:
                     await target.close()
@@ -59,7 +61,8 @@ async def _obstacles_on(cluster: Cluster, namespaces: Sequence[str | None]) -> l
     where = f"on cluster {cluster.name}" if cluster.name else "on the management cluster"
     for kind in REGISTRY.definitions(on_target=bool(cluster.name)):
         if REGISTRY[kind.kind].removal is None:
-            continue  # without a finalizer, the object can be deleted after an uninstall too
+            # Skip kinds without a finalizer, because their objects can still be deleted after the uninstall.
+            continue
         names: list[str] = []
         for namespace in namespaces:
             try:

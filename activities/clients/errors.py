@@ -13,7 +13,7 @@ from typing import Any
 
 # Transient statuses: the same request may succeed later. Callers decide what a 409 means.
 _TRANSIENT = frozenset({408, 409, 410, 429, 500, 502, 503, 504})
-# Statuses from an OpenBao node that is not active, or not yet.
+# An OpenBao node returns these HTTP statuses while it is a standby, so a later request may succeed.
 _STANDBY = frozenset({307, 308, 412, 472, 473})
 # Only the API server's wording identifies a denial, because each policy and webhook chooses its own status.
 _DENIAL = re.compile(r"ValidatingAdmissionPolicy '.*' denied request|admission webhook \".*\" denied the request")

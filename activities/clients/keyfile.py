@@ -27,7 +27,8 @@ def nameless(content: bytes) -> Iterator[str]:
         finally:
             os.close(number)
         return
-    with tempfile.NamedTemporaryFile(prefix="c5c3-") as file:  # mode 0600
+    # NamedTemporaryFile creates the file with mode 0600, so other users cannot read the key.
+    with tempfile.NamedTemporaryFile(prefix="c5c3-") as file:
         file.write(content)
         file.flush()
         yield file.name

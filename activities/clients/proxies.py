@@ -21,9 +21,11 @@ class BadProxy(ValueError):
 
 def for_server(server: URL, schemes: tuple[str, ...] = ("http", "https")) -> URL | None:
     """The server's proxy, or None for a direct connection. `schemes` are the kinds of proxy that the caller can use."""
-    name, value = _variable(f"{server.scheme}_proxy")
-    direct = ["localhost", "127.0.0.0/8", "::1", *re.findall(r"[^\s,;]+", _variable("no_proxy")[1].lower())]
-    if not value or any(_covers(entry, (server.host or "").rstrip("."), server.port) for entry in direct):
+    name, value = _read_env_variable(f"{server.scheme}_proxy")
+    direct = ["localhost", "127.0.0.0/8", "::1", *re.findall(r"[^\s,;]+", _read_env_variable("no_proxy")[1].lower())]
+    if not value or any(
+        _matches_no_proxy_entry(entry, (server.host or "").rstrip("."), server.port) for entry in direct
+    ):
         return None
     return parse(name, value, schemes)
 
@@ -39,7 +41,7 @@ def parse(name: str, value: str, schemes: tuple[str, ...] = ("http", "https")) -
     raise BadProxy(f"{name} {shown!r} is not a supported proxy: use {forms}")
 
 
-def _variable(name: str) -> tuple[str, str]:
+def _read_env_variable(name: str) -> tuple[str, str]:
     """Returns name and unquoted value of this environment variable. Its upper-case spelling takes precedence."""
     for spelling in (name.upper(), name):
         if value := os.environ.get(spelling, "").strip().strip("\"'"):
@@ -47,10 +49,10 @@ def _variable(name: str) -> tuple[str, str]:
     return name, ""
 
 
-def _covers(entry: str, host: str, port: int | None) -> bool:
+def _matches_no_proxy_entry(entry: str, host: str, port: int | None) -> bool:
     """True if this entry of NO_PROXY matches the server."""
     if with_port := re.fullmatch(r"(\[.*\]|[^:]*):([0-9]+)", entry):
-        return int(with_port[2]) == port and _covers(with_port[1], host, port)
+        return int(with_port[2]) == port and _matches_no_proxy_entry(with_port[1], host, port)
     with suppress(ValueError):
         return ip_address(host) in ip_network(entry.strip("[]"), strict=False)
     domain = entry.removeprefix("*").rstrip(".")

@@ -68,18 +68,19 @@ class TlsVerification:
 
 
 @lru_cache(maxsize=16)
-def _trusting(certificates: str) -> ssl.SSLContext:
+def _build_tls_context(certificates: str) -> ssl.SSLContext:
     """Returns a TLS context that trusts the system's authorities and these certificates, which need not be roots."""
     context = ssl.create_default_context()
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    # From Python 3.13 on, the default refuses a CA from plain `openssl req -x509`, which other clients accept.
+    # Disable strict verification, the default since Python 3.13. It rejects a CA created by plain `openssl req -x509`,
+    # which other clients accept.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if certificates:
         context.load_verify_locations(cadata=certificates)
     return context
 
 
-def _refusal_of_tls(error: BaseException) -> BrokerUnreachable | None:
+def _classify_tls_error(error: BaseException) -> BrokerUnreachable | None:
     """Returns `CertificateNotVerified` or `ClientCertificateRequired` if such a TLS failure caused the error."""
     cause: BaseException | None = error
     while cause is not None:
@@ -116,14 +117,16 @@ async def log_in(to: Address, vhost: str, user: str, password: str, trust: TlsVe
         async with asyncio.timeout(SECONDS):
             await asyncio.to_thread(open_and_close)
     except amqp.AMQPError as error:
-        if error.reply_code in (403, 530):  # ACCESS_REFUSED, NOT_ALLOWED
+        # These are the AMQP reply codes ACCESS_REFUSED (403) and NOT_ALLOWED (530).
+        if error.reply_code in (403, 530):
             raise BrokerLoginRejected(error.reply_code, str(error.reply_text)) from None
-        if "appropriate auth mechanism" in str(error):  # the client's own error, which has no code
+        # The AMQP library raises this error itself, without a reply code, so only its text identifies it.
+        if "appropriate auth mechanism" in str(error):
             raise PasswordLoginUnsupported(str(error)) from None
         raise BrokerUnreachable(str(error)) from None
     except (OSError, ValueError) as error:
         message = getattr(error, "strerror", "") or str(error) or type(error).__name__
-        raise _refusal_of_tls(error) or BrokerUnreachable(message) from None
+        raise _classify_tls_error(error) or BrokerUnreachable(message) from None
 
 
 class ManagementClient:
@@ -153,12 +156,12 @@ class ManagementClient:
                     raise BrokerUnreachable(f"it returned HTTP {response.status}")
                 document = await response.json()
         except (aiohttp.ClientError, OSError, ValueError) as error:
-            raise _refusal_of_tls(error) or BrokerUnreachable(
+            raise _classify_tls_error(error) or BrokerUnreachable(
                 getattr(error, "strerror", "") or type(error).__name__
             ) from None
         if response.status == 200:
             return document
-        # A proxy, or a wrong path, answers 404 too.
+        # Check that the 404 is RabbitMQ's own "not found" error, because a proxy or a wrong path also returns 404.
         if not isinstance(document, dict) or document.get("error") not in ("Object Not Found", "not_found"):
             raise BrokerUnreachable("it returned a 404 that is not from RabbitMQ")
         return None
@@ -173,7 +176,7 @@ class ManagementClient:
 
     async def nodes(self) -> dict[str, bool]:
         """Returns whether each member of the cluster is running, as one node sees it. Raises `BrokerUnreachable`."""
-        # The broker waits for members that do not answer, so this list can be slow too.
+        # This request needs the long timeout of `_list`, because the broker waits for nodes that do not respond.
         return {node["name"]: bool(node["running"]) for node in await self._list("nodes", "name", "running")}
 
     async def vhosts_tagged(self, tag: str) -> frozenset[str]:
@@ -208,10 +211,10 @@ class ManagementClient:
                     raise BrokerUnreachable(f"it returned HTTP {response.status}")
                 document = await response.json()
         except (aiohttp.ClientError, OSError, ValueError) as error:
-            raise _refusal_of_tls(error) or BrokerUnreachable(
+            raise _classify_tls_error(error) or BrokerUnreachable(
                 getattr(error, "strerror", "") or type(error).__name__
             ) from None
-        # A proxy may answer 503 too.
+        # Check that the body is RabbitMQ's health report, because a proxy can also return 503.
         if not isinstance(document, dict) or document.get("status") not in ("ok", "failed"):
             raise BrokerUnreachable("the response is not from RabbitMQ")
         return bool(document["status"] == "failed")
@@ -225,7 +228,7 @@ async def management(url: str, user: str, password: str, trust: TlsVerification)
     if url.startswith("https:"):
         server_name = trust.server_name or None
         try:
-            tls = await asyncio.to_thread(_trusting, trust.ascii)
+            tls = await asyncio.to_thread(_build_tls_context, trust.ascii)
         except (ssl.SSLError, ValueError):
             raise CertificateNotVerified("its CA certificate is not in PEM format") from None
     headers = {"Authorization": "Basic " + b64encode(f"{user}:{password}".encode()).decode()}

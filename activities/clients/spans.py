@@ -30,7 +30,7 @@ def request_span(
         try:
             yield span
         except Exception as error:
-            if not _is_an_answer(error):
+            if not _is_expected_error(error):
                 span.set_attribute("error.type", _error_type(error))
                 span.record_exception(error)
                 span.set_status(trace.StatusCode.ERROR, f"{type(error).__name__}: {error}")
@@ -42,7 +42,8 @@ def _server_attributes(url: str) -> dict[str, str | int]:
         parsed = URL(url).with_user(None)
         return {"server.address": parsed.host or "", "server.port": parsed.port or 0, "url.full": str(parsed)}
     except ValueError:
-        return {}  # the request reports the invalid URL
+        # Omit the attributes of an invalid URL. The request itself will report that error.
+        return {}
 
 
 def _error_type(error: Exception) -> str:
@@ -55,7 +56,7 @@ def _error_type(error: Exception) -> str:
     return type(error).__name__
 
 
-def _is_an_answer(error: Exception) -> bool:
+def _is_expected_error(error: Exception) -> bool:
     """True if an object is absent or has changed, or a name is taken. A step that cannot go on has its own error."""
     if isinstance(error, ClusterError):
         return error.status in (404, 409)

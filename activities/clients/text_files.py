@@ -43,7 +43,8 @@ def read_stream(stream: BinaryIO, name: str) -> bytes:
         if len(content) > MAX_MIB * 2**20:
             raise TooLarge(errno.EFBIG, f"File is larger than {MAX_MIB} MiB", name)
         if len(chunk) < _CHUNK_BYTES:
-            break  # a terminal would wait for a second Ctrl-D
+            # A short read means end of input. On a terminal, another read would wait for a second Ctrl-D.
+            break
     return bytes(content)
 
 
@@ -83,7 +84,8 @@ def pem(content: bytes | str) -> bytes:
     """The PEM blocks in their standard form, without the text around them."""
     blocks = []
     for label, body in _BLOCK.findall(text(content, "replace")):
-        if "ENCRYPTED" in label or "Proc-Type:" in body:  # OpenSSL would ask for the passphrase on the terminal
+        # Reject an encrypted key, because OpenSSL would prompt for its passphrase on the terminal.
+        if "ENCRYPTED" in label or "Proc-Type:" in body:
             raise UnreadableContent("is protected by a passphrase")
         lines = re.findall(".{1,64}", base64.b64encode(from_base64(body)).decode())
         blocks += [f"-----BEGIN {label}-----", *lines, f"-----END {label}-----"]

@@ -61,7 +61,7 @@ async def with_allowed_namespaces(ctx: StepContext) -> ControlPlane:
 async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> MissingStores:
     """Writes the missing and the changed objects. A namespace that rejects them does not stop the others."""
     try:
-        due = await _due(ctx, wanted)
+        due = await _objects_to_write(ctx, wanted)
     except ClusterError as error:
         if error.transient:
             raise
@@ -70,16 +70,16 @@ async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> MissingStore
     pending: dict[str, list[Body]] = {}
     for body in due:
         pending.setdefault(body["metadata"]["namespace"], []).append(body)
-    errors = await _visit(ctx, ctx.guard, pending) if ctx.guard else {}
+    errors = await _write_pending_stores(ctx, ctx.guard, pending) if ctx.guard else {}
 
     if not (pending or errors):
         return MissingStores()
     requeue_after = WAIT_SECONDS if pending else REFRESH_SECONDS
     writes = tuple(write(WriteOperation.APPLY, bodies[0]) for bodies in pending.values())
-    return MissingStores(_message(len(pending), errors), requeue_after, writes)
+    return MissingStores(_describe_missing_stores(len(pending), errors), requeue_after, writes)
 
 
-async def _due(ctx: StepContext, wanted: Sequence[Body]) -> list[Body]:
+async def _objects_to_write(ctx: StepContext, wanted: Sequence[Body]) -> list[Body]:
     """Returns the objects that are missing, or are the ControlPlane's own and differ from their manifest."""
     due = {ObjectKey.of(body): body for body in wanted}
     marks = ctx.marks
@@ -96,7 +96,7 @@ async def _due(ctx: StepContext, wanted: Sequence[Body]) -> list[Body]:
     return list(due.values())
 
 
-async def _visit(ctx: StepContext, guard: WriteGuard, pending: dict[str, list[Body]]) -> dict[str, str]:
+async def _write_pending_stores(ctx: StepContext, guard: WriteGuard, pending: dict[str, list[Body]]) -> dict[str, str]:
     """Writes the store of each namespace in `pending`, until the step's deadline is near.
 
     It removes the namespaces that it has tried from `pending`, and returns the errors by namespace.
@@ -104,7 +104,8 @@ async def _visit(ctx: StepContext, guard: WriteGuard, pending: dict[str, list[Bo
     errors = {}
     # Shuffle, because in a fixed order many failing namespaces could use up every step and starve the rest.
     queue = random.sample(list(pending), len(pending))
-    queue.sort(key=lambda namespace: namespace == ctx.plane.namespace)  # popped first, since all others depend on it
+    # Put the ControlPlane's namespace last, so that it is popped first. All other namespaces depend on its store.
+    queue.sort(key=lambda namespace: namespace == ctx.plane.namespace)
 
     async def work() -> None:
         while queue and guard.left > _RESERVE_SECONDS:
@@ -132,7 +133,7 @@ def _decide_store(ctx: StepContext, bodies: Sequence[Body], seen: Observed) -> R
     return RemovalDecision(writes=writes_of([decide_declared(body, ctx.marks, seen) for body in bodies]))
 
 
-def _message(pending: int, errors: dict[str, str]) -> str:
+def _describe_missing_stores(pending: int, errors: dict[str, str]) -> str:
     parts = [f"in namespace {namespace}: {errors[namespace]}" for namespace in sorted(errors)[:_MOST_NAMED]]
     if len(errors) > _MOST_NAMED:
         parts.append(f"{len(errors) - _MOST_NAMED} more could not be written")

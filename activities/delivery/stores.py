@@ -34,12 +34,13 @@ async def store_fault(ctx: StepContext, namespace: str) -> str:
         return f"ControlPlane {ctx.plane.key} references a secret store of unknown kind {ref['kind']!r}."
     named = f"{kind.kind} {namespace}/{ref['name']}" if kind is SECRET_STORE else f"{kind.kind} {ref['name']}"
     try:
-        store = await _read(ctx, namespace)
+        store = await _read_store(ctx, namespace)
     except NotServed:
         return f"{named} does not exist, because External Secrets is not installed."
     if store is None:
         return f"{named} does not exist."
-    if store.deleting:  # External Secrets silently skips a terminating store and leaves its status unchanged
+    # Check for deletion before readiness, because External Secrets stops updating the status of a terminating store.
+    if store.deleting:
         return f"{named} {describe_deleted(store)}"
     if is_true(store.status.conditions, "Ready"):
         return ""
@@ -62,13 +63,13 @@ async def backup_fault(ctx: StepContext) -> str:
 
 async def _is_missing(ctx: StepContext, namespace: str) -> bool:
     try:
-        return await _read(ctx, namespace) is None
+        return await _read_store(ctx, namespace) is None
     except NotServed:
         return True
 
 
 async def is_being_deleted(ctx: StepContext, namespace: str) -> bool:
-    store = await _read(ctx, namespace)
+    store = await _read_store(ctx, namespace)
     return store is not None and store.deleting
 
 
@@ -80,18 +81,18 @@ async def release_or_wake(ctx: StepContext, namespace: str) -> None:
     False.
     """
     try:
-        store = await _read(ctx, namespace)
+        store = await _read_store(ctx, namespace)
     except NotServed:
         return
     if store is None:
         return
     if store.deleting:
-        await _release(ctx, namespace)
+        await _unblock_store_deletion(ctx, namespace)
     elif _is_own_store(ctx, store):
-        await _wake(ctx, store)
+        await _trigger_store_recheck(ctx, store)
 
 
-async def _read(ctx: StepContext, namespace: str) -> Child | None:
+async def _read_store(ctx: StepContext, namespace: str) -> Child | None:
     """Reads the ControlPlane's store. Steps that run at about the same time share the request."""
     ref = ctx.plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
@@ -108,9 +109,11 @@ def _is_own_store(ctx: StepContext, store: Child) -> bool:
     return bool(ctx.options.openbao_url) and labels.items() <= store.metadata.labels.items()
 
 
-async def _release(ctx: StepContext, namespace: str) -> None:
+async def _unblock_store_deletion(ctx: StepContext, namespace: str) -> None:
     if ctx.plane.metadata.deletion_timestamp or await _is_terminating(ctx.management, namespace):
-        return  # the store would not come back, and the removal of the orders needs it to delete their backups
+        # Keep blocking the store's deletion. The store would not be recreated, and the orders' teardowns need it to
+        # delete their backups.
+        return
     body = reference(PUSH_SECRET, namespace, f"{ctx.marks.prefix}backup")
 
     def decide(seen: Observed) -> RemovalDecision:
@@ -126,7 +129,7 @@ async def _release(ctx: StepContext, namespace: str) -> None:
             ctx.note_skipped_write()
 
 
-async def _wake(ctx: StepContext, store: Child) -> None:
+async def _trigger_store_recheck(ctx: StepContext, store: Child) -> None:
     """Makes External Secrets check a failing store again. Of all orders that wait for it, the first one writes."""
     seen = (await ctx.projection()).seen
     if EXTERNAL_SECRETS.is_retried(store, seen.now):
@@ -144,7 +147,8 @@ async def _wake(ctx: StepContext, store: Child) -> None:
 @implements(PUSHES)
 async def find_stranded(ctx: StepContext, projection: Projection) -> None:
     """Marks the order's deleted PushSecrets whose copy in OpenBao can no longer be deleted."""
-    last = ctx.plane_is_gone  # no later check follows, so the store gets no time to come back
+    # Without the ControlPlane this check is not repeated, so skip the grace period in which the store could return.
+    last = ctx.plane_is_gone
     for push in overdue_pushes(ctx.marks, projection.seen, timedelta() if last else STORE_GRACE):
         if await is_stranded(ctx.management, push, last=last):
             projection.mark_stranded(push)
@@ -159,7 +163,8 @@ async def is_stranded(cluster: Cluster, push: Child, *, last: bool = False) -> b
     for ref in push.spec.get("secretStoreRefs") or ():
         kind = STORE_KINDS.get(ref.get("kind") or SECRET_STORE.kind)
         if kind is None or not ref.get("name"):
-            return False  # only External Secrets can resolve this reference
+            # Only External Secrets can resolve this reference, so assume that the store still exists.
+            return False
         if store := await cluster.get(kind, namespace if kind is SECRET_STORE else None, ref["name"]):
             if not await _is_terminating(cluster, namespace):
                 return False

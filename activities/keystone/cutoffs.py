@@ -51,7 +51,8 @@ async def disable_project(ctx: StepContext, lockout: Lockout) -> LockoutProgress
 @implements(cutoffs.WITHDRAW_ROLES)
 async def withdraw_roles(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
     if lockout.undo:
-        return nothing_to_do()  # the order grants its roles again by itself
+        # There is nothing to undo, because the order's next reconciliation assigns its roles again.
+        return nothing_to_do()
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, {KORC_ROLE_ASSIGNMENT, KORC_ROLE, proof_kind(ctx.plane)})
         await read_joined(ctx, projection)
@@ -71,5 +72,6 @@ async def revoke_credentials(ctx: StepContext, lockout: Lockout) -> LockoutProgr
         if not progress.linger:
             await projection.drive(partial(grants.decide_secrets, ctx.children))
     if lockout.undo and not progress.linger:
-        return nothing_to_do()  # an undo does not report finished deletions
+        # The deletions have finished, and `revoke --undo` reports only those that are still pending.
+        return nothing_to_do()
     return progress

@@ -50,8 +50,10 @@ async def consumer_of(
     source_namespace  the namespace of the order's source Secret, which has the login that was delivered last
     """
     cloud = Cloud.of(ctx.plane, ctx.inputs.ref.cluster)
-    authority = await _delivered_authority(ctx)
-    if block is not None and not block.has_only_metadata:  # a label must not change the data and restart workloads
+    authority = await _ca_to_deliver(ctx)
+    # Ignore a `secret` block that only sets metadata, so that adding a label does not change the Secret's data and
+    # restart workloads.
+    if block is not None and not block.has_only_metadata:
         ca_file = block.ca_file if authority else ""
         cloud = replace(cloud, name=block.cloud_name or cloud.name, ca_file=ca_file)
     elif not ctx.plane.external and cloud.interface != "internal":
@@ -71,12 +73,13 @@ async def authority_of(ctx: StepContext) -> str | None:
         secret = await ctx.read_once(ctx.management, SECRET, plane.namespace, bundle.name)
         return text_of(secret, bundle.key or "ca.crt") or None
     if plane.keystone_id:
-        return ""  # the probed login has no CA
+        # The admin credential that the ControlPlane has verified uses no CA bundle, so there is none to return.
+        return ""
     secret = await ctx.read_once(ctx.management, SECRET, plane.namespace, plane.cred_ref["secretName"])
     return None if secret is None else text_of(secret, CACERT)
 
 
-async def _delivered_authority(ctx: StepContext) -> str:
+async def _ca_to_deliver(ctx: StepContext) -> str:
     """Returns the CA certificate to deliver. While the plane's is missing, the delivered Secret keeps its own."""
     authority = await authority_of(ctx)
     if authority is not None:

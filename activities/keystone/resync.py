@@ -24,7 +24,8 @@ async def ask_keystone(ctx: StepContext, request: InspectionInput) -> Inspection
     kinds = {children.resource for children in ctx.kind.children}.intersection(decide.KINDS)
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, {*kinds, proof_kind(ctx.plane)})
-        # The id is the same in each attempt, so a repeated activity goes on with its probes.
+        # Use the scheduled time as the inspection's ID, so that a retry of this activity continues
+        # with the same probes.
         state = inquiry.start_if_due(activity.info().scheduled_time.isoformat(), projection.seen)
         reply = InspectionProgress()
         if state.id:

@@ -49,7 +49,8 @@ async def _is_undelivered(ctx: StepContext, generation: int | None, seen: Observ
     if user is None or user.deleting or generation != passwords.generation_of(user):
         return False
     if generation == 1:
-        return False  # it replaces nothing, and the first delivery waits until the user is ready
+        # The first password replaces no earlier one, so its delivery can wait until the user is ready.
+        return False
     if not passwords.is_applied(ctx.children, user, passwords.generation_of(user)):
         return False
     if passwords.is_unusable(ctx.children, user, delivered_reference(ref), seen):

@@ -39,7 +39,7 @@ _OPENBAO_SECONDS = 10.0
 @implements(kind.PROVISION)
 async def provision_plane(ctx: StepContext) -> Decision:
     """Writes the secret stores, unless CobaltCore is running or an older plane is in the namespace."""
-    if refused := await _rival(ctx):
+    if refused := await _check_conflicts(ctx):
         return Decision(verdict=refused)
     unwritten = await _write_stores(ctx)
     condition = reasons.ADMIN_CREDENTIAL_READY
@@ -51,13 +51,13 @@ async def provision_plane(ctx: StepContext) -> Decision:
 async def probe_plane(ctx: StepContext) -> Decision:
     """Probes the admin login, records it, gives it to K-ORC, and imports the admin domain."""
     children = ctx.children
-    source = await _source(ctx)
-    bundle = await _bundle(ctx)
+    source = await _read_credential_source(ctx)
+    bundle = await _read_ca_bundle(ctx)
     if fault := logins.check_source(ctx.plane, source, bundle):
-        return await _without_login(ctx, fault)
+        return await _report_unusable_credential(ctx, fault)
     values = logins.values_of(ctx.plane, source, bundle)
 
-    async with await ctx.projection(fill=partial(_fill, children, values)) as projection:
+    async with await ctx.projection(fill=partial(_fill_secret, children, values)) as projection:
         await projection.list(ctx.plane.namespace, (SECRET,), contents=True)
         await projection.get_missing(
             *manifests.korcs_logins(children),
@@ -68,7 +68,7 @@ async def probe_plane(ctx: StepContext) -> Decision:
             manifests.refusal_record(children),
             manifests.domain(children),
         )
-        probing = await _probing(ctx, source, values, projection.seen)
+        probing = await _build_probe_input(ctx, source, values, projection.seen)
         await _lift_refusal(ctx, probing, projection)
 
         decision = await projection.drive(partial(decide.decide_plane, probing))
@@ -84,7 +84,7 @@ async def check_plane_database(ctx: StepContext) -> Decision:
     condition = reasons.DB_CREDENTIALS_READY
     before = _stored_condition(ctx, condition)
     by_hand = database.set_by_hand(before)
-    if running := await _reference_running(ctx, condition):
+    if running := await _check_cobaltcore_running(ctx, condition):
         return Decision(verdict=by_hand or running)
 
     unwritten = await _write_stores(ctx)
@@ -135,14 +135,14 @@ async def _run_statement(ctx: StepContext, bao: OpenBaoAddress) -> Decision:
     return Decision(verdict=database.onboarded(plane))
 
 
-async def _rival(ctx: StepContext) -> Verdict | None:
-    if running := await _reference_running(ctx, reasons.ADMIN_CREDENTIAL_READY):
+async def _check_conflicts(ctx: StepContext) -> Verdict | None:
+    if running := await _check_cobaltcore_running(ctx, reasons.ADMIN_CREDENTIAL_READY):
         return running
     neighbours = await ctx.management.list(CONTROL_PLANE, ctx.plane.namespace)
     return eligibility.duplicate(ctx.plane, neighbours["items"])
 
 
-async def _reference_running(ctx: StepContext, condition: str) -> Verdict | None:
+async def _check_cobaltcore_running(ctx: StepContext, condition: str) -> Verdict | None:
     lease = await ctx.management.get(LEASE, ctx.options.reference_namespace, REFERENCE_LEASE)
     return eligibility.reference_running(condition, lease, datetime.now(UTC))
 
@@ -153,13 +153,13 @@ def _stored_condition(ctx: StepContext, type_: str) -> Condition | None:
     return find(conditions, type_)
 
 
-async def _source(ctx: StepContext) -> logins.LoginSource:
+async def _read_credential_source(ctx: StepContext) -> logins.LoginSource:
     """Reads the Secret that the login comes from, which is usually the one that `passwordSecretRef` names."""
     plane = ctx.plane
     if not logins.has_whole_file(plane):
         korcs = await ctx.management.get(SECRET, plane.namespace, plane.managed_cred_ref["secretName"])
         if korcs is not None and not ctx.marks.own(Meta.model_validate(korcs["metadata"])):
-            # A person has provided K-ORC's Secret, and that takes precedence over a password.
+            # K-ORC's Secret was not created by this operator, so it takes precedence over `passwordSecretRef`.
             uid = korcs["metadata"]["uid"]
             return logins.LoginSource(
                 uid=uid, text=text_of(korcs, DOCUMENT), authority=text_of(korcs, CACERT), is_korcs=True
@@ -172,7 +172,7 @@ async def _source(ctx: StepContext) -> logins.LoginSource:
     return logins.LoginSource(uid=uid, text=text_of(secret, key), authority=authority)
 
 
-async def _bundle(ctx: StepContext) -> str:
+async def _read_ca_bundle(ctx: StepContext) -> str:
     """Returns the CA certificate that the plane names, or an empty string if it names none or that is missing."""
     _, bundle = ctx.plane.keystone_bundle
     if not bundle.name:
@@ -181,7 +181,7 @@ async def _bundle(ctx: StepContext) -> str:
     return authority or ""
 
 
-async def _without_login(ctx: StepContext, fault: Verdict) -> Decision:
+async def _report_unusable_credential(ctx: StepContext, fault: Verdict) -> Decision:
     """Reports a missing or invalid admin login, and deletes the probes that K-ORC may still be retrying."""
     children = ctx.children
     async with await ctx.projection() as projection:
@@ -189,7 +189,7 @@ async def _without_login(ctx: StepContext, fault: Verdict) -> Decision:
         return await projection.drive(lambda seen: Decision(verdict=fault, writes=probe.remove_probes(children, seen)))
 
 
-async def _probing(
+async def _build_probe_input(
     ctx: StepContext, source: logins.LoginSource, values: logins.LoginValues, seen: Observed
 ) -> AdminProbeInput:
     """Gathers the input of the decisions on the admin login."""
@@ -233,7 +233,7 @@ async def _lift_refusal(ctx: StepContext, probing: AdminProbeInput, projection: 
     await projection.get(refusal)
 
 
-def _fill(children: Manifests, values: logins.LoginValues, body: Object) -> Object:
+def _fill_secret(children: Manifests, values: logins.LoginValues, body: Object) -> Object:
     """Puts the login into a Secret that is about to be written."""
     if body["kind"] != SECRET:
         return body

@@ -38,7 +38,7 @@ from workflows.reconcile.verdict import Verdict
 _log = logging.getLogger(__name__)
 
 
-class _Rotatable(NamedTuple):
+class _RotatableCredential(NamedTuple):
     """A credential, and the function that requests its successor. Calling that function again changes nothing."""
 
     target: RotationTarget
@@ -54,7 +54,7 @@ async def rotate_credential(ctx: StepContext) -> Decision:
     if spec.target not in (ADMIN, ACCOUNT):
         message = f"The target {spec.target!r} is neither {ADMIN} nor {ACCOUNT}."
         return Decision(verdict=false_verdict(reasons.UNSUPPORTED, message, final=True))
-    # An earlier attempt of this step may have written the status.
+    # Read the status from the cluster, because an earlier attempt of this step may have written it.
     live = await ctx.home.get(CREDENTIAL_ROTATION, ref.namespace, ref.name) or {}
     status = CredentialRotationStatus.model_validate(live.get("status") or {})
     ignored_fields = (spec.interval_days, spec.pre_rotation_days, spec.grace_period_days)
@@ -65,14 +65,15 @@ async def rotate_credential(ctx: StepContext) -> Decision:
     if spec.target == ADMIN:
         credential = await _admin_credential(ctx)
     else:
-        credential = await _account(ctx, spec.keystone_service)
+        credential = await _read_account_credential(ctx, spec.keystone_service)
     if isinstance(credential, Verdict):
         return Decision(verdict=credential)
 
     decision = decide(spec, order.generation, status, credential.target)
     if decision.request and ctx.guard is not None:
         await ctx.guard.check()
-        # The start is recorded once for each spec, so that a retry does not take the new credential for the old one.
+        # Record the start only once per spec generation, so that a retry does not mistake the new
+        # credential for the one to replace.
         if status.last_triggered_generation != order.generation:
             await _record_start(ctx, live["metadata"]["resourceVersion"], decision.replaces, credential.target)
         await _record_event(ctx, "RotationNudged", f"{credential.target.title} will be replaced.")
@@ -98,7 +99,7 @@ async def _record_start(ctx: StepContext, resource_version: str, replaces: str, 
     await ctx.home.patch(CREDENTIAL_ROTATION, ref.namespace, ref.name, change, sub="status")
 
 
-async def _admin_credential(ctx: StepContext) -> _Rotatable | Verdict:
+async def _admin_credential(ctx: StepContext) -> _RotatableCredential | Verdict:
     """Reads the admin credential of the plane in the rotation's namespace."""
     namespace = ctx.inputs.ref.namespace
     try:
@@ -112,8 +113,8 @@ async def _admin_credential(ctx: StepContext) -> _Rotatable | Verdict:
         return plane
     registry = ctx.kinds.registry
     served = CONTROL_PLANE.kind in registry.resources and registry.serves(CONTROL_PLANE.kind, listed[0])
-    live = await _read(ctx, KORC_APPLICATION_CREDENTIAL, namespace, targets.admin_credential_name(plane))
-    return _Rotatable(
+    live = await _read_child(ctx, KORC_APPLICATION_CREDENTIAL, namespace, targets.admin_credential_name(plane))
+    return _RotatableCredential(
         targets.admin_credential(plane, live, served=served), partial(_request_admin_credential, ctx, live)
     )
 
@@ -129,7 +130,7 @@ async def _request_admin_credential(ctx: StepContext, live: Child | None) -> Non
         await ctx.management.patch(KORC_APPLICATION_CREDENTIAL, meta.namespace, meta.name, change)
 
 
-async def _account(ctx: StepContext, name: str) -> _Rotatable | Verdict:
+async def _read_account_credential(ctx: StepContext, name: str) -> _RotatableCredential | Verdict:
     """Reads the credential that the KeystoneService `name` delivers."""
     if not name:
         message = "spec.keystoneService is missing. Delete this rotation and create it again with that field."
@@ -155,15 +156,17 @@ async def _account(ctx: StepContext, name: str) -> _Rotatable | Verdict:
 
     plane = inputs.admitted_plane
     marks = services.marks(ref, order.uid)
-    user = await _read(ctx, KORC_USER, plane.namespace, f"{marks.prefix}user")
-    credentials = {} if targets.delivers_password(service) else await _credentials(ctx, Manifests(marks, plane))
+    user = await _read_child(ctx, KORC_USER, plane.namespace, f"{marks.prefix}user")
+    credentials = (
+        {} if targets.delivers_password(service) else await _read_application_credentials(ctx, Manifests(marks, plane))
+    )
     target = targets.account(service, plane, marks, user, credentials)
     if isinstance(target, Verdict):
         return target
-    return _Rotatable(target, partial(ctx.kinds.request_rotation, ctx, inputs, int(target.current or 0)))
+    return _RotatableCredential(target, partial(ctx.kinds.request_rotation, ctx, inputs, int(target.current or 0)))
 
 
-async def _credentials(ctx: StepContext, children: Manifests) -> dict[int, Child]:
+async def _read_application_credentials(ctx: StepContext, children: Manifests) -> dict[int, Child]:
     """Reads an account's K-ORC ApplicationCredentials, and returns them by generation."""
     resource = KORC_APPLICATION_CREDENTIAL
     namespace = children.plane.namespace
@@ -172,7 +175,7 @@ async def _credentials(ctx: StepContext, children: Manifests) -> dict[int, Child
     return children.generations(resource, CREDENTIAL, Observed(children=live, now=datetime.now(UTC)))
 
 
-async def _read(ctx: StepContext, resource: Kind, namespace: str, name: str) -> Child | None:
+async def _read_child(ctx: StepContext, resource: Kind, namespace: str, name: str) -> Child | None:
     raw = await ctx.management.get(resource, namespace, name)
     return child_of(resource, raw) if raw else None
 
@@ -198,8 +201,10 @@ async def _record_event(ctx: StepContext, reason: str, message: str) -> None:
     }
     try:
         await ctx.management.create(EVENT, body)
-    except Conflict:  # an earlier attempt has created it
+    except Conflict:
+        # An earlier attempt of this step has already created the Event.
         return
-    except ClusterError as error:  # a quota on events must not stop a rotation
+    except ClusterError as error:
+        # Only log the error, because an exceeded quota on Events, for example, must not stop a rotation.
         _log.warning("failed to record event %s: %s", reason, error, extra=ctx.log)
     _log.info("%s: %s", reason, message, extra=ctx.log)

@@ -56,16 +56,19 @@ class LockoutEnforcer:
                 return NextPass()
             report = decide.begun(lockout, datetime.now(UTC))
             if decide.is_expired(report, datetime.now(UTC)):
-                # Bound to the version, because the command may have just written a new request.
+                # Delete only this version of the Lease, because the CLI may have just written a new request to it.
                 await management.delete(LEASE, lease.namespace, lease.name, lockout.uid, lockout.resource_version)
                 return NextPass()
             try:
-                report = await self._advance(lockout, report)
+                report = await self._run_current_phase(lockout, report)
             except StepObsolete:
-                return NextPass(seconds=decide.FIRST_PAUSE)  # the Lease has another request
+                # The request on the Lease has changed during this pass, so start another pass soon.
+                return NextPass(seconds=decide.FIRST_PAUSE)
             except (StepError, BadKubeconfig, UnregisteredCluster) as error:
                 report = report.model_copy(update={"trouble": shortened(str(error))})
-            except Exception as error:  # its text may quote a Secret, and the command must not wait without a reason
+            except Exception as error:
+                # Report an unexpected error, so that the waiting CLI can show a reason. Omit its
+                # message, which may quote a Secret.
                 _log.error(
                     "processing a `c5c3-orders revoke` request failed at\n%s",
                     "".join(traceback.format_tb(error.__traceback__)),
@@ -77,21 +80,23 @@ class LockoutEnforcer:
                 _log_progress(lockout, report)
             return NextPass(seconds=decide.pause(report, datetime.now(UTC)))
 
-    async def _advance(self, lockout: Lockout, report: LockoutReport) -> LockoutReport:
+    async def _run_current_phase(self, lockout: Lockout, report: LockoutReport) -> LockoutReport:
         """Does the work of the present phase, and returns the next report."""
         if report.phase is LockoutPhase.RESTORED:
             return report
-        planes = await self._planes(lockout)
+        planes = await self._read_planes(lockout)
         if not planes:
             return decide.without_plane(lockout, report, datetime.now(UTC))
-        tenant = replace(await self._tenant(lockout, planes), read_at=datetime.now(UTC))
+        tenant = replace(await self._read_tenant(lockout, planes), read_at=datetime.now(UTC))
         if report.phase is LockoutPhase.RESTORING:
-            if lockout.projects:  # the next lockout may reuse this Lease, and may leave the projects alone
+            # Clear the list of disabled projects, because the next lockout may reuse this Lease without disabling them.
+            if lockout.projects:
                 await self._annotate(lockout, {PROJECTS: ""})
             return decide.after_restoring(lockout, report, tenant, datetime.now(UTC))
         intact = decide.intact(lockout, tenant)
         if lockout.report is None or intact != lockout.intact:
-            # A pass can take long. The first report shows that a worker is at work, and wakes the orders.
+            # Write a report before the pass, which can take a long time. It shows that a worker has started, and makes
+            # the watcher signal the orders.
             recorded = {INTACT: " ".join(sorted(intact)), UNREADY: " ".join(sorted(decide.unready(lockout, tenant)))}
             await self._annotate(lockout, {**recorded, REPORT: report.text})
         accesses = await self._passes.run(await self._with_other_names(lockout, tenant), planes)
@@ -108,11 +113,12 @@ class LockoutEnforcer:
             return lockout
         names = await self._registered.linked(lockout.plane_namespace, lockout.namespace, lockout.cluster)
         if tenant.orders:
-            order = tenant.orders[0]  # any order shows which registrations reach its cluster
+            # All of these orders are on one cluster, so any of them is enough to find that cluster's other names.
+            order = tenant.orders[0]
             names.update(await self._registered.names(order.ref, order.meta.uid))
         return lockout.model_copy(update={"other_names": frozenset(names - {lockout.cluster})})
 
-    async def _planes(self, lockout: Lockout) -> list[ControlPlane]:
+    async def _read_planes(self, lockout: Lockout) -> list[ControlPlane]:
         management = self._clusters.management
         listed = await management.list(CONTROL_PLANE, lockout.plane_namespace)
         return [
@@ -120,23 +126,25 @@ class LockoutEnforcer:
             for raw in listed["items"]
         ]
 
-    async def _tenant(self, lockout: Lockout, planes: list[ControlPlane]) -> Tenant:
+    async def _read_tenant(self, lockout: Lockout, planes: list[ControlPlane]) -> Tenant:
         """Reads the namespace's orders. A failure of a target cluster is part of the result, and is not raised."""
         if not lockout.cluster:
-            return await self._orders(lockout, planes)
+            return await self._read_orders(lockout, planes)
         try:
             async with asyncio.timeout(_TARGET_SECONDS):
-                return await self._orders(lockout, planes)
+                return await self._read_orders(lockout, planes)
         except UnregisteredCluster:
-            return Tenant()  # no order is served under this name
+            # No cluster is registered under this name, so there are no orders to report.
+            return Tenant()
         except TimeoutError:
             return Tenant(unread=f"cluster {lockout.cluster} did not respond")
         except (ClusterError, BadKubeconfig) as error:
             return Tenant(unread=str(error))
-        except (KeyError, TypeError, ValueError, AttributeError):  # the tenant may control that server
+        except (KeyError, TypeError, ValueError, AttributeError):
+            # Tolerate malformed responses, because the tenant may control the target cluster's API server.
             return Tenant(unread=f"the responses of cluster {lockout.cluster} cannot be read")
 
-    async def _orders(self, lockout: Lockout, planes: list[ControlPlane]) -> Tenant:
+    async def _read_orders(self, lockout: Lockout, planes: list[ControlPlane]) -> Tenant:
         home = await self._clusters.get(lockout.cluster)
         by_key = {plane.key: plane for plane in planes}
         kinds = [kind for kind in self._registry if kind.plane and kind.resource != CONTROL_PLANE]
@@ -163,7 +171,7 @@ async def _orders_of(
         meta = Meta.model_validate(raw["metadata"])
         ref = OrderRef(kind=kind.name, cluster=lockout.cluster, namespace=lockout.namespace, name=meta.name)
         plane = planes.get("/".join(plane_of(raw)))
-        # An order with a name that is too long never passes the first gates.
+        # Also skip an order whose name is too long, because such an order is never provisioned.
         if plane is None or meta.deletion_timestamp or gates.order_name(ref):
             continue
         conditions = (raw.get("status") or {}).get("conditions") or ()

@@ -36,7 +36,7 @@ async def find_orders(management: Cluster, kind: OrderKind, lockout: Lockout, *,
 
 async def _list(management: Cluster, kind: Kind, namespace: str, labels: Mapping[str, str]) -> list[Object]:
     try:
-        # A claim has its holder in the spec. For a child, the labels are enough.
+        # Read Leases in full, because their holder is in the spec. For other kinds, the labels are enough.
         listed = await management.list(kind, namespace, labels=labels, metadata_only=kind != LEASE)
     except NotServed:
         return []

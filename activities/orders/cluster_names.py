@@ -69,7 +69,7 @@ class ClusterNames:
         if not ref.cluster:
             return ("",)
         registrations = await self._registrations()
-        own = _named(registrations, ref.cluster)
+        own = _find_registration(registrations, ref.cluster)
         if own is None:
             return (ref.cluster,)
         matches = await asyncio.gather(*(self._match(own, other, ref, uid) for other in registrations))
@@ -87,19 +87,20 @@ class ClusterNames:
         transfer_claim  also write the cluster's current name into the order's claim
         """
         current = ref.under(ref.cluster)
-        lease = await self._claim(ref, order, plane)
+        lease = await self._read_claim(ref, order, plane)
         if lease is None:
             return current
         holder = holder_of(lease)
         if holder is None or holder.kind != ref.kind or holder.key != ref.key:
-            return current  # the claim is another order's, which the steps report as a collision
+            # The claim belongs to another order. The steps will report that as a name collision.
+            return current
 
         if holder.cluster != ref.cluster:
-            # The management cluster has no other name, so a holder there is always another order.
+            # The management cluster cannot be renamed, so a claim holder on that cluster is always a different order.
             if not holder.cluster or not await self._inherits_claim(holder, ref, order.uid):
                 return current
             if transfer_claim:
-                await self._take_over(lease, order.plane_namespace, ref)
+                await self._transfer_claim(lease, order.plane_namespace, ref)
                 _log.info(
                     "took over ownership of the order's resource from %s, which used another cluster name",
                     holder.workflow_id,
@@ -110,14 +111,14 @@ class ClusterNames:
         labelled = order_named(ref.kind, lease["metadata"].get("labels") or {})
         return ref.under((labelled or holder).cluster)
 
-    async def _claim(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> Object | None:
+    async def _read_claim(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> Object | None:
         """Reads the claim of an order on a target cluster. Returns None for any other order, and without a claim."""
         if not ref.cluster:
             return None
         name = self._registry[ref.kind].identity.claim(ref, order, plane)
         return await self._clusters.management.get(LEASE, order.plane_namespace, name) if name else None
 
-    async def _take_over(self, lease: Object, namespace: str, ref: OrderRef) -> None:
+    async def _transfer_claim(self, lease: Object, namespace: str, ref: OrderRef) -> None:
         meta = {key: lease["metadata"][key] for key in ("uid", "resourceVersion")}
         body = {"metadata": meta, "spec": {"holderIdentity": ref.workflow_id}}
         await self._clusters.management.patch(LEASE, namespace, lease["metadata"]["name"], body)
@@ -143,8 +144,8 @@ class ClusterNames:
         `AnotherName` if the cluster of that name does not respond.
         """
         registrations = await self._registrations()
-        other = _named(registrations, holder.cluster)
-        own = _named(registrations, ref.cluster)
+        other = _find_registration(registrations, holder.cluster)
+        own = _find_registration(registrations, ref.cluster)
         if other is None or own is None:
             return True
         match = await self._match(own, other, ref, uid)
@@ -194,5 +195,5 @@ class ClusterNames:
         return self._listed
 
 
-def _named(registrations: list[Registration], name: str) -> Registration | None:
+def _find_registration(registrations: list[Registration], name: str) -> Registration | None:
     return next((registration for registration in registrations if registration.name == name), None)

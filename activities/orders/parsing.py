@@ -22,7 +22,8 @@ def parse_order(raw: Object, finalizer: str, check_every: float) -> ObservedOrde
     meta = raw["metadata"]
     spec = raw.get("spec") or {}
     if raw.get("kind") == CONTROL_PLANE.kind:
-        spec = without_consents(spec)  # each step's input is stored in the history
+        # Drop the namespace lists from the spec, because Temporal stores each step's input in the workflow history.
+        spec = without_consents(spec)
     paused = is_paused(meta.get("annotations"))
     return ObservedOrder(
         uid=meta["uid"],

@@ -20,6 +20,7 @@ async def plane_of_tenant(
     is_served = CONTROL_PLANE.kind in kinds.resources and kinds.serves(CONTROL_PLANE.kind, raw)
     if not is_served or not plane.external:
         return plane
-    # That Lease is not watched, but the plane's status changes after each new record.
+    # A shared read is safe although this Lease is not watched, because each update of it is followed by a change of the
+    # ControlPlane's status, which signals the orders.
     lease = await management.reads.since_scheduled(LEASE, plane.namespace, probed_login.lease_name(plane))
     return probed_login.as_probed(plane, probed_login.on_lease(lease))

@@ -63,7 +63,7 @@ class Reader:
         cluster = self.cluster_of(key)
         if key.kind == SECRET:
             self.secrets_since[key] = cluster.watches.position(SECRET, key.namespace)
-        with self._unless_unserved(key.kind):
+        with self._tolerate_missing_crd(key.kind):
             raw = await cluster.get(*key)
             if raw is None:
                 self.cache.record_absent(key)
@@ -85,7 +85,7 @@ class Reader:
         """
         labels = None if any_owner or key.name else self._labels
         partial = key.kind == SECRET and not contents
-        with self._unless_unserved(key.kind):
+        with self._tolerate_missing_crd(key.kind):
             listed = await self.cluster_of(key).list(
                 key.kind, key.namespace, labels=labels, name=key.name or None, metadata_only=partial
             )
@@ -106,7 +106,7 @@ class Reader:
         self.since[scope] = min(self.since.get(scope, version), version, key=int)
 
     @contextmanager
-    def _unless_unserved(self, kind: Kind) -> Iterator[None]:
+    def _tolerate_missing_crd(self, kind: Kind) -> Iterator[None]:
         try:
             yield
         except NotServed as error:

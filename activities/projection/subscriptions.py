@@ -63,19 +63,21 @@ class Subscriptions:
         if until <= time.monotonic():
             return False
         own = (key for key, child in self._cache.children.items() if self._marks.own(child.metadata))
-        # No controller writes the order's Secrets and Leases, and the worker has no right to watch Leases.
+        # Do not watch the order's Secrets and Leases. No controller writes them, and the worker
+        # lacks permission to watch Leases.
         scopes = {self._reader.scope_of(key) for key in own if key.kind not in (SECRET, LEASE)}
         subscribing = [self._subscribe_to_children(scope) for scope in scopes if scope not in self._open]
         subscribing += [self._subscribe_to_secret(key) for key in self._secrets if key not in self._open]
-        await _optional(side_by_side(*subscribing), until - time.monotonic())
+        await _best_effort_read(side_by_side(*subscribing), until - time.monotonic())
         if not await slots.wait_for(self.backend, self._cache.changed, until - time.monotonic()):
             return False
         while self._changed_secrets:
-            await _optional(self._reader.get(self._changed_secrets.pop()), max(until - time.monotonic(), 1))
+            await _best_effort_read(self._reader.get(self._changed_secrets.pop()), max(until - time.monotonic(), 1))
         return True
 
     async def _subscribe_to_children(self, scope: WatchScope) -> None:
-        if scope not in self._reader.since:  # they were read by name, which returns no recent version
+        if scope not in self._reader.since:
+            # These children were only read by name, so list them to get a resource version for starting the watch.
             keys = [key for key in self._cache.children if self._reader.scope_of(key) == scope]
             await side_by_side(*map(self._reader.list, keys))
         self._subscribe(scope)
@@ -95,7 +97,8 @@ class Subscriptions:
         if not (labelled or was_ours or key in self._by_name):
             return
         if self._reader.scope_of(key) != scope:
-            return  # the child of this name is on another cluster
+            # Ignore the event, because the order's child of this name is on a different cluster.
+            return
         if event["type"] == "DELETED":
             self._cache.record_deleted(key, meta["uid"])
         else:
@@ -117,7 +120,7 @@ class Subscriptions:
         self._open[key] = cluster.watches.subscribe(SECRET, key.namespace, since, on_event)
 
 
-async def _optional(read: Awaitable[object], seconds: float) -> None:
+async def _best_effort_read(read: Awaitable[object], seconds: float) -> None:
     """Awaits a read for at most `seconds`, and ignores its failure.
 
     The read only helps the step to wait for a controller. Without it, a later reconciliation continues the work.

@@ -77,7 +77,7 @@ def at_boundary() -> Iterator[None]:
         delay = timedelta(seconds=error.seconds)
         raise ApplicationError(str(error), *_details(error), type=error.reason, next_retry_delay=delay) from None
     except ClusterError as error:
-        # Quick retries do not help in an outage. The workflow tries again after its pause.
+        # Do not let Temporal retry quickly during a cluster outage. The workflow tries again after its backoff.
         final = isinstance(error, ClusterOutage) or not error.transient
         raise ApplicationError(str(error), *_details(error), type=error.reason, non_retryable=final) from None
     except OpenBaoError as error:

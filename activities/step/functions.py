@@ -70,7 +70,8 @@ class StepFunctions:
                 if declaration is None:
                     continue
                 first = self._functions.setdefault(declaration, function)
-                if first is not function:  # the same function recurs in each module that imports it
+                # Finding the same function twice is not an error, because it appears in every module that imports it.
+                if first is not function:
                     raise ValueError(f"{module.__name__}.{function.__name__} is the second function of its declaration")
 
     def __iter__(self) -> Iterator[_Declaration]:

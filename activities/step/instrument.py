@@ -1,4 +1,4 @@
-"""Metrics for the duration and errors of steps, and for requests to OpenBao.
+"""Metrics for the duration and errors of steps.
 
 Label sets are closed and name no order. A refusal or a wait is a result, so it is timed but not counted as an error.
 """

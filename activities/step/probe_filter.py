@@ -37,6 +37,7 @@ class ProbeFilter:
 
     def outcome(self, decision: Decision) -> Outcome:
         """Returns the decision's outcome, with `needs_inspection` set."""
-        # The workflow drops the resync of an order without a True condition, unless a step asks for the inspection.
+        # Request the inspection if the resource stays in use despite a False condition. Otherwise the workflow would
+        # skip the resync of an order that has no True condition.
         stays_in_use = self.inspection is not None and decision.verdict.reason in self.inspection.inspector.despite
         return decision.outcome.model_copy(update={"needs_inspection": self.needs_inspection or stays_in_use})

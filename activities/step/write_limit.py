@@ -4,7 +4,8 @@ K-ORC handles the objects of a kind one after another, so a step takes longer th
 misses its deadline costs a status write and another reconciliation. The worker therefore takes activities from Temporal
 only while its window has room. The others stay in Temporal's queue, where waiting is free and tenants take turns.
 
-The window is a quarter of the slots. Its size is fixed, so the pressure on K-ORC has a known bound, and a tenant whose
+The *window* is the number of steps that may write at once.
+It is a quarter of the slots. Its size is fixed, so the pressure on K-ORC has a known bound, and a tenant whose
 turn has come finds few objects before its own in K-ORC's queues.
 
 Read-only activities do not count, and neither do steps whose backend does not respond.
@@ -51,7 +52,8 @@ class WriteLimiter(CustomSlotSupplier, Interceptor):
         self.slots = slots
         self._report = report
         self._backends = BackendSlots(slots)
-        self._reserved: set[SlotPermit] = set()  # a set, because the SDK's threads change it too
+        # Track the permits in a set instead of a counter, because the Temporal SDK's threads also reserve slots.
+        self._reserved: set[SlotPermit] = set()
         self._running: set[RunningActivity] = set()
         self._changed = asyncio.Event()
         self._next = asyncio.Lock()
@@ -64,10 +66,10 @@ class WriteLimiter(CustomSlotSupplier, Interceptor):
         return min(self.slots, max(2, self.slots // 4))
 
     def intercept_activity(self, next: ActivityInboundInterceptor) -> ActivityInboundInterceptor:
-        return _Counted(next, self)
+        return _ActivityCountingInterceptor(next, self)
 
     def workflow_interceptor_class(self, input: WorkflowInterceptorClassInput) -> type[WorkflowInboundInterceptor]:
-        return _Workflow
+        return _WorkflowInterceptor
 
     @contextmanager
     def running(self) -> Iterator[RunningActivity]:
@@ -113,13 +115,13 @@ class WriteLimiter(CustomSlotSupplier, Interceptor):
         self._changed.set()
 
     def _has_room(self) -> bool:
-        # A slot that is reserved for a request to Temporal counts, because it may get a step that writes.
+        # Count the slots that are still waiting for a task from Temporal, because each may receive a step that writes.
         awaiting_task = len(self._reserved) - len(self._running)
         load = awaiting_task + sum(running.counts for running in self._running)
         return len(self._reserved) < self.slots and load < self.size
 
 
-class _Counted(ActivityInboundInterceptor):
+class _ActivityCountingInterceptor(ActivityInboundInterceptor):
     def __init__(self, inner: ActivityInboundInterceptor, window: WriteLimiter) -> None:
         super().__init__(inner)
         self._window = window
@@ -129,12 +131,12 @@ class _Counted(ActivityInboundInterceptor):
             return await super().execute_activity(input)
 
 
-class _Workflow(WorkflowInboundInterceptor):
+class _WorkflowInterceptor(WorkflowInboundInterceptor):
     def init(self, outbound: WorkflowOutboundInterceptor) -> None:
-        super().init(_Queued(outbound))
+        super().init(_EagerExecutionInterceptor(outbound))
 
 
-class _Queued(WorkflowOutboundInterceptor):
+class _EagerExecutionInterceptor(WorkflowOutboundInterceptor):
     """Disables eager execution for first steps and polls, so that they wait their turn in Temporal's queue."""
 
     def start_activity(self, input: StartActivityInput) -> workflow.ActivityHandle[Any]:

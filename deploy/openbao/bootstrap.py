@@ -103,15 +103,15 @@ class Bootstrap:
             body |= {"options": mount.options} if mount.options else {}
             body |= {"config": {"max_lease_ttl": f"{mount.lives}s"}} if mount.lives else {}
             self._mount(there, "sys/mounts", mount.path, body)
-        self._let_live(f"sys/mounts/{layout.DATABASE}")
+        self._raise_max_lease_ttl(f"sys/mounts/{layout.DATABASE}")
 
     def auth(self, reviewer: Reviewer, operator_account: str, operator_namespace: str) -> None:
         """Auth mounts, the management cluster's configuration, and the roles on it."""
         there = self._read("sys/auth")
         for path, kind in layout.AUTHS:
             self._mount(there, "sys/auth", path, {"type": kind})
-        self._let_live(f"sys/auth/{layout.MANAGEMENT}")
-        self._reviewer(reviewer)
+        self._raise_max_lease_ttl(f"sys/auth/{layout.MANAGEMENT}")
+        self._configure_token_reviewer(reviewer)
         for role in layout.roles(operator_account, operator_namespace):
             self._write_missing(f"auth/{layout.MANAGEMENT}/role/{role.name}", role.body())
 
@@ -130,7 +130,7 @@ class Bootstrap:
             write = self._write if name in layout.OURS else self._write_missing
             write(f"sys/policies/acl/{name}", {"policy": text})
         if self._read(f"sys/policies/acl/{TENANT}").get("policy") != texts[TENANT]:
-            self._attach(layout.BACKUP_DELETION, TENANT)
+            self._attach_policy(layout.BACKUP_DELETION, TENANT)
 
     def database_tenant(self, tenant: DatabaseTenant, password: str) -> None:
         """The connections of a plane's database, and Keystone's role. Roles that they allow stay allowed."""
@@ -142,19 +142,19 @@ class Bootstrap:
             self._write(path, body)
         self._write_missing(f"{layout.DATABASE}/roles/{tenant.name}", layout.keystone_role(tenant))
 
-    def _attach(self, policy: str, role: str) -> None:
+    def _attach_policy(self, policy: str, role: str) -> None:
         """Adds a policy to an existing role. OpenBao keeps the role's other fields."""
         path = f"auth/{layout.MANAGEMENT}/role/{role}"
         there = self._read(path)
         if there and policy not in there["token_policies"]:
             self._write(path, {"token_policies": [*there["token_policies"], policy]})
 
-    def _let_live(self, mount: str) -> None:
+    def _raise_max_lease_ttl(self, mount: str) -> None:
         """Raises the mount's maximum lease TTL to that of a database credential, which OpenBao would cut short."""
         if int(self._read(f"{mount}/tune").get("max_lease_ttl") or 0) < layout.LONGEST:
             self._write(f"{mount}/tune", {"max_lease_ttl": f"{layout.LONGEST}s"})
 
-    def _reviewer(self, reviewer: Reviewer) -> None:
+    def _configure_token_reviewer(self, reviewer: Reviewer) -> None:
         """A write replaces the whole configuration, so it affects every login on this mount."""
         path = f"auth/{layout.MANAGEMENT}/config"
         there = self._read(path)
@@ -193,7 +193,7 @@ class Bootstrap:
             self._report(f"kept  {where}/{path}")
 
     def _read(self, path: str) -> dict[str, Any]:
-        answer = self._attempt(path, lambda: self._client.read(path))
+        answer = self._call_openbao(path, lambda: self._client.read(path))
         return dict((answer or {}).get("data") or {})
 
     def _write_missing(self, path: str, body: dict[str, Any]) -> None:
@@ -203,11 +203,11 @@ class Bootstrap:
             self._report(f"kept  {path}")
 
     def _write(self, path: str, body: dict[str, Any]) -> None:
-        self._attempt(path, lambda: self._client.write_data(path, data=body))
+        self._call_openbao(path, lambda: self._client.write_data(path, data=body))
         self._report(f"wrote {path}")
 
     @staticmethod
-    def _attempt(path: str, call: Any) -> Any:
+    def _call_openbao(path: str, call: Any) -> Any:
         try:
             return call()
         except hvac.exceptions.VaultError as error:

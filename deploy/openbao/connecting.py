@@ -63,7 +63,7 @@ def connection(options: argparse.Namespace, cluster: Cluster) -> Iterator[Connec
 
 def read_token(file: str, option: str) -> str:
     if file != "-" and "/" not in file and not os.path.exists(file):
-        # The value is not repeated, because it may be the token itself.
+        # Leave the option's value out of the message, because it may be the token itself.
         raise BootstrapError(f"the file in {option} does not exist. Pass the name of a file, not the token itself")
     return read(file, text_files.token)
 
@@ -85,7 +85,8 @@ def _tls_files(options: argparse.Namespace, cluster: Cluster, cleanup: ExitStack
     for option, key in _SECRET_KEYS.items():
         if file := getattr(options, option):
             if Path(file).is_file():
-                read(file, lambda _content: "")  # checks the size, because OpenSSL reads the file without a limit
+                # Read the file only to enforce the size limit, because OpenSSL would read it without one.
+                read(file, lambda _content: "")
             yield file
         elif data.get(key):
             yield cleanup.enter_context(nameless(base64.b64decode(data[key])))

@@ -104,8 +104,7 @@ class EventSource:
     def is_plane(self) -> bool:
         """True if this source watches ControlPlanes as the objects that orders depend on.
 
-        If c5c3-orders manages ControlPlanes itself, a second source watches them as orders. This is False for that
-        source.
+        If c5c3-orders manages ControlPlanes itself, a second source watches them as orders, and returns False.
         """
         return self.kind == CONTROL_PLANE and not self.is_order
 

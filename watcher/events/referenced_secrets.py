@@ -34,10 +34,10 @@ async def remember_named_secrets(index: OrderIndex, streams: Callable[[], Sequen
             for stream in streams():
                 covers = stream.cluster.name == cluster and stream.namespace in (None, namespace)
                 if kind == SECRET == stream.kind and covers and isinstance(stream.listener, EventHandler):
-                    await _remember(stream, stream.listener, namespace, name)
+                    await _snapshot_secret(stream, stream.listener, namespace, name)
 
 
-async def _remember(stream: Stream, handler: EventHandler, namespace: str, name: str) -> None:
+async def _snapshot_secret(stream: Stream, handler: EventHandler, namespace: str, name: str) -> None:
     if not stream.served:
         return
     try:

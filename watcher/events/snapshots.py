@@ -59,11 +59,13 @@ def is_routine(type_: str, body: Object, before: Snapshot | None, after: Snapsho
         return type_ == "ADDED" and changes.without_status(body)
     if after is None or after.orders != before.orders or after.lost_our_marks(before):
         return False
-    # A resource that was created again is healthy, but its new id breaks the resources that refer to it.
+    # A changed Keystone ID is never routine. The recreated resource is healthy, but those that use
+    # its old ID are broken.
     if any(former and former != current for former, current in zip(before.ids, after.ids, strict=True)):
         return False
     if after.written == before.written:
         return True
-    # Our own write gives a child its real name. `EventSource.irrelevant_when_ready` decides on a deletion.
+    # Two edits are still routine: the operator giving a child its final name, and the start of a deletion, which
+    # `EventSource.irrelevant_when_ready` judges separately.
     named_by_us = before.unnamed and KEYSTONE_ID in (body["metadata"].get("annotations") or {})
     return named_by_us or not changes.not_deleted(body)

@@ -31,7 +31,7 @@ _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]
 def sources_of(registry: Registry) -> tuple[EventSource, ...]:
     """Returns one source for each watched kind: orders, ControlPlanes, their dependencies, and children."""
     return (
-        *(_orders(registry, kind) for kind in registry),
+        *(_order_source(registry, kind) for kind in registry),
         EventSource(kinds.CONTROL_PLANE, changes.plane, looked_up=mapping.by_plane, kept=lambda _: True),
         *(
             EventSource(
@@ -43,24 +43,24 @@ def sources_of(registry: Registry) -> tuple[EventSource, ...]:
             )
             for store in kinds.STORE_KINDS.values()
         ),
-        *(_followed(registry, resource) for resource in registry.followed_kinds),
-        *(_children(registry, resource) for resource in registry.child_kinds),
+        *(_server_source(registry, resource) for resource in registry.followed_kinds),
+        *(_child_source(registry, resource) for resource in registry.child_kinds),
     )
 
 
-def _orders(registry: Registry, kind: OrderKind) -> EventSource:
+def _order_source(registry: Registry, kind: OrderKind) -> EventSource:
     names = mapping.itself(kind.resource, partial(registry.serves, kind.name))
-    keeps = partial(_keeps, kind)
+    keeps = partial(_keep_predicate, kind)
     return EventSource(kind.resource, changes.order, names, on_targets=kind.on_targets, is_order=True, keeps=keeps)
 
 
-def _followed(registry: Registry, resource: Kind) -> EventSource:
+def _server_source(registry: Registry, resource: Kind) -> EventSource:
     following = [kind.name for kind in registry if kind.plane and resource in kind.plane.follows]
     lookup = mapping.of_kinds(following, mapping.by_reference(resource))
     return EventSource(resource, changes.followed, looked_up=lookup, kept=lambda _: True, is_followed=True)
 
 
-def _keeps(kind: OrderKind, ref: OrderRef, body: Object) -> Keeps | None:
+def _keep_predicate(kind: OrderKind, ref: OrderRef, body: Object) -> Keeps | None:
     """Returns a predicate that is False for the name of a child that the order's next reconciliation would delete.
 
     Such a name has the form of this order's children, but the order does not declare it, as after a restored backup.
@@ -75,7 +75,7 @@ def _keeps(kind: OrderKind, ref: OrderRef, body: Object) -> Keeps | None:
     return lambda name: declared(name) or not (name.startswith(prefix) or name in others)
 
 
-def _children(registry: Registry, resource: Kind) -> EventSource:
+def _child_source(registry: Registry, resource: Kind) -> EventSource:
     declared = [(kind, children) for kind in registry for children in kind.children if children.resource == resource]
     default = (
         (changes.child, changes.healthy) if resource.group == KORC_GROUP else (changes.ready_child, changes.delivered)

@@ -37,7 +37,7 @@ class ClusterAliases:
         self._named.setdefault(order, set()).add(ref)
         served = self.served(ref)
         for other in self._named[order] - {served}:
-            self._report(other.cluster, served.cluster)
+            self._warn_about_duplicate(other.cluster, served.cluster)
 
     def drop(self, ref: OrderRef) -> None:
         order = self._uids.pop(ref, None)
@@ -57,26 +57,26 @@ class ClusterAliases:
             self.drop(ref)
         self._registered.pop(cluster, None)
         self._reported = {pair for pair in self._reported if cluster not in pair}
-        return [min(self._named[order], key=self._age) for order in served if order in self._named]
+        return [min(self._named[order], key=self._registration_of) for order in served if order in self._named]
 
     def served(self, ref: OrderRef) -> OrderRef:
         """Returns `ref` with the oldest of the cluster names under which that order is listed."""
         order = self._uids.get(ref)
-        return min(self._named[order], key=self._age) if order else ref
+        return min(self._named[order], key=self._registration_of) if order else ref
 
     def doubles(self) -> Counter[tuple[str, str]]:
         """Counts the orders that are listed under two names of one cluster. The key is (newer name, oldest name)."""
         counts = Counter[tuple[str, str]]()
         for named in self._named.values():
             if len(named) > 1:
-                served = min(named, key=self._age)
+                served = min(named, key=self._registration_of)
                 counts.update((ref.cluster, served.cluster) for ref in named - {served})
         return counts
 
-    def _age(self, ref: OrderRef) -> Registration:
+    def _registration_of(self, ref: OrderRef) -> Registration:
         return self._registered.get(ref.cluster, Registration("", ref.cluster))
 
-    def _report(self, cluster: str, served: str) -> None:
+    def _warn_about_duplicate(self, cluster: str, served: str) -> None:
         if (cluster, served) not in self._reported:
             self._reported.add((cluster, served))
             _log.warning(

@@ -24,6 +24,7 @@ def wanted_names(kind: OrderKind, ref: OrderRef, body: Object) -> tuple[str, ...
     for resource, name in kind.identity.names(ref, kind.spec.model_validate(body["spec"])).items():
         key = keystone_name_key(name)
         if resource == KORC_SERVICE:
-            key = _TYPES.get_all_types(key)[0]  # `volumev3` competes with `block-storage`
+            # Normalize aliases of a service type, so that `volumev3` conflicts with `block-storage`.
+            key = _TYPES.get_all_types(key)[0]
         names.append(f"{resource.kind} {key}")
     return tuple(names)

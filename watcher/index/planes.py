@@ -48,30 +48,36 @@ class PlaneViews:
         """Returns a digest of the part of the plane that this order reads."""
         key = ref.kind, ref.cluster, ref.namespace
         if key not in self._views:
-            self._views[key] = changes.digest([self._life, self._facts(ref)])
+            self._views[key] = changes.digest([self._life, self._order_facts(ref)])
         return self._views[key]
 
     def changed(self, before: PlaneViews, orders: Iterable[OrderRef]) -> frozenset[OrderRef]:
         """Returns those of the `orders` whose view of this version of the plane differs from their view of `before`."""
         if (self._life, self._shared, self.plane.spec) == (before._life, before._shared, before.plane.spec):
-            # Only the lists of namespaces differ. Comparing an order's entries is cheaper than building its view.
-            orders = (ref for ref in orders if self._listed(ref.namespace) != before._listed(ref.namespace))
+            # At most the namespace lists have changed. Filter the orders by their entries in those lists first, which
+            # is cheaper than building each order's view.
+            orders = (
+                ref
+                for ref in orders
+                if self._namespace_entries(ref.namespace) != before._namespace_entries(ref.namespace)
+            )
         return frozenset(ref for ref in orders if self.view(ref) != before.view(ref))
 
-    def _listed(self, namespace: str) -> tuple[list[Object], frozenset[str]]:
+    def _namespace_entries(self, namespace: str) -> tuple[list[Object], frozenset[str]]:
         names = matching_entry_names(namespace, self.plane.namespace)
         return [entry for name in names for entry in self._entries.get(name, ())], self._allowed & {namespace}
 
-    def _facts(self, ref: OrderRef) -> object:
+    def _order_facts(self, ref: OrderRef) -> object:
         kind = self._registry[ref.kind]
-        entries, allowed = self._listed(ref.namespace)
+        entries, allowed = self._namespace_entries(ref.namespace)
         plane = narrowed(self.plane, map(NamespaceAssignment.model_validate, entries), allowed)
-        # A frozen order reports only the refusal, so no other edit of the plane needs to signal it.
+        # A frozen order reports only why its namespace is not allowed, so other edits of the
+        # ControlPlane do not affect it.
         if refusal := kind.consent(ref, plane.key, plane):
             return refusal.message
         shared = self._shared[ref.kind, ref.cluster != self.plane.keystone_cluster]
         entry = plane.assignment(ref.namespace, ref.cluster)
-        # A kind that would have consent without the entry does not read it.
+        # If the order would be allowed even without a namespace assignment, edits of that assignment do not affect it.
         needs_entry = kind.consent(ref, plane.key, narrowed(plane, (), allowed)) is not None
         if entry is None or not needs_entry:
             return [shared]
@@ -89,7 +95,8 @@ def _shared(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -
     if kind.plane is None:
         return None
     spec: dict[str, Any] = plane.spec.model_dump()
-    spec["services"] = {"keystone": spec["services"]["keystone"]}  # the other services only affect the consent
+    # Drop the other services, because they only affect which namespaces are allowed, which is compared separately.
+    spec["services"] = {"keystone": spec["services"]["keystone"]}
     ignored = kind.plane.ignores
     if not remote:
         ignored += kind.plane.remote_only
@@ -99,7 +106,7 @@ def _shared(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -
         for parent in parents:
             part = part[parent]
         del part[field]
-    # A new admin login may change neither spec nor gates, and must still signal the orders that depend on it.
+    # Include the admin credential, so that replacing it signals the orders even if the spec and gates are unchanged.
     if login and admin_credential in kind.plane.gates:
         return [spec, kind.gate(plane), login]
     return [spec, kind.gate(plane)]

@@ -31,16 +31,16 @@ class Registrations:
             self._present = set()
         for item in items:
             self._present.add(item["metadata"]["name"])
-            self._seen(item)
+            self._handle_present(item)
         if ends:
             for name in self._known.keys() - self._present:
-                self._gone(name)
+                self._handle_deleted(name)
 
     def on_event(self, type_: str, body: Object) -> None:
         if type_ == "DELETED":
-            self._gone(body["metadata"]["name"])
+            self._handle_deleted(body["metadata"]["name"])
         else:
-            self._seen(body)
+            self._handle_present(body)
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
@@ -57,13 +57,13 @@ class Registrations:
                 else:
                     changed.set()
 
-    def _seen(self, body: Object) -> None:
+    def _handle_present(self, body: Object) -> None:
         name = body["metadata"]["name"]
         digest = changes.digest(changes.registration(body))
         if self._known.get(name) != digest:
             self._known[name] = digest
             self._dirty.put_nowait(name)
 
-    def _gone(self, name: str) -> None:
+    def _handle_deleted(self, name: str) -> None:
         if self._known.pop(name, None) is not None:
             self._dirty.put_nowait(name)

@@ -59,7 +59,7 @@ class Listener(Protocol):
 
 
 @dataclass
-class _Trouble:
+class _StreamProblem:
     """A stream's current problem. Problems of the same `sort` are logged once. `failures` counts short watches."""
 
     sentence: str = ""
@@ -96,7 +96,7 @@ class Stream:
         self.served: bool | None = None
         self.fresh_at = time.monotonic()
         self.answered = asyncio.Event()
-        self._trouble = _Trouble()
+        self._trouble = _StreamProblem()
         self.listener = listener
         self._selection: dict[str, Any] = {"labels": labels, "metadata_only": metadata_only}
         self._pace = pace or StreamTimings()
@@ -136,13 +136,13 @@ class Stream:
                 await self._watch()
             except NotServed as error:
                 unserved = True
-                self._handle_unserved(error)
+                self._handle_missing_crd(error)
             except NamespaceGone:
                 self._handle_namespace_gone()
                 await asyncio.sleep(self._pace.longest_pause * random.uniform(0.9, 1.1))
                 continue
             except Overloaded as error:
-                self._log_trouble(self._sentence(error), f"{error.status} {error.reason}")
+                self._log_trouble(self._describe_error(error), f"{error.status} {error.reason}")
                 await asyncio.sleep(error.seconds)
                 continue
             except ClusterError as error:
@@ -150,11 +150,14 @@ class Stream:
                     self._version = ""
                     _log.info("%s: the last received resourceVersion is too old; listing again", self)
                 elif error.reason == SILENT:
-                    self._version = ""  # happens about every minute for a quiet kind
+                    # List again, and log only at debug level, because this happens about every
+                    # minute for a kind without changes.
+                    self._version = ""
                     _log.debug("%s: nothing received for %g s; listing again", self, self._pace.silence)
                 else:
-                    self._log_trouble(self._sentence(error), f"{error.status} {error.reason}")
-            except Exception as error:  # one cluster's malformed response must not end the other streams
+                    self._log_trouble(self._describe_error(error), f"{error.status} {error.reason}")
+            except Exception as error:
+                # Catch every error, because a malformed response from one cluster must not stop the other streams.
                 self._version = ""
                 self._log_trouble(f"{self}: cannot parse the response; listing again ({error!r:.200})", "unreadable")
             metrics.RECONNECTS.add(1, self._metric_labels)
@@ -186,7 +189,8 @@ class Stream:
                 metrics.RELISTS.add(1, self._metric_labels)
             self.listener.listed(page["items"], begins=begins, ends=ends)
             begins = False
-            del page  # free its memory before waiting for the next page
+            # Release this page's memory before waiting for the next page.
+            del page
         self._version = version
         self._mark_fresh()
 
@@ -220,10 +224,11 @@ class Stream:
         self._trouble.failures += 1
         return random.uniform(0, limit)
 
-    def _handle_unserved(self, error: NotServed) -> None:
+    def _handle_missing_crd(self, error: NotServed) -> None:
         """Records that the kind's CRD is missing. The listener keeps its state, as the objects may still exist."""
         self._version = ""
-        level = logging.WARNING if self.served else logging.DEBUG  # many clusters never have an optional kind
+        # Warn only if the CRD was installed before, because many clusters never have the optional kinds.
+        level = logging.WARNING if self.served else logging.DEBUG
         if self.served is None:
             self.served = False
         self._on_served(False)
@@ -241,7 +246,7 @@ class Stream:
         sentence = f"{self}: the namespace does not exist; you can remove it from the cluster's registration Secret"
         self._log_trouble(sentence, "gone", logging.INFO)
 
-    def _sentence(self, error: ClusterError) -> str:
+    def _describe_error(self, error: ClusterError) -> str:
         if error.status == 403:
             return (
                 f"{self}: permission denied. Grant list and watch on"

@@ -79,7 +79,7 @@ class Backlog:
     def add(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
         index = self._index
         due = [ref for ref in converged if index.statistics.is_pressing(ref)]
-        # Orders without a status for their current generation come first, because somebody is waiting for it.
+        # Orders without a status for their current generation come first, because a user is waiting for that status.
         for ref in sorted((*due, *unconverged), key=lambda ref: not index.is_unreported(ref)):
             self.urgent.add(ref, index.tenant(ref), first=index.statistics.is_pressing(ref))
             self.converged.discard(ref)

@@ -59,9 +59,9 @@ class LockoutListener:
         self._record(_key(body), None if type_ == "DELETED" else Lockout.of(body))
 
     def children_changed(self, orders: Iterable[OrderRef]) -> None:
-        places = set(map(_place, orders))
+        places = set(map(_tenant_key, orders))
         for key, lockout in self._known.items():
-            if lockout.closed and _place(lockout) in places:
+            if lockout.closed and _tenant_key(lockout) in places:
                 self._signal_soon(key)
 
     def run_ended(self, namespace: str, name: str) -> None:
@@ -83,7 +83,9 @@ class LockoutListener:
             for key in [key for key, due in self._due.items() if due <= time.monotonic()]:
                 if key[0] in plane_namespaces:
                     await self._signal(key)
-                elif key in self._due:  # the planes may not be listed yet, or one may be restored
+                elif key in self._due:
+                    # The Lease's namespace has no known ControlPlane. Check again later, because one may still be
+                    # listed or restored.
                     self._due[key] = time.monotonic() + _RETRY_SECONDS
             await asyncio.sleep(_FOLD_SECONDS)
             pause = min(self._due.values()) - time.monotonic() if self._due else None
@@ -96,16 +98,17 @@ class LockoutListener:
         if lockout is None:
             self._due.pop(key, None)
             if before is not None:
-                self._queue.enqueue(self._orders(before))
+                self._queue.enqueue(self._affected_orders(before))
             return
         self._known[key] = lockout
         if before is None or (before.uid, before.requested) != (lockout.uid, lockout.requested):
             self._signal_soon(key)
-        # The orders are signalled only after the first report, because the first pass reads their former status.
+        # Signal the orders only after the lockout's first report, because its first pass must read the status that they
+        # had before the lockout.
         if lockout.report is None:
             return
         if before is None or before.report is None or before.phase is not lockout.phase:
-            self._queue.enqueue(self._orders(lockout))
+            self._queue.enqueue(self._affected_orders(lockout))
 
     def _signal_soon(self, key: _Key) -> None:
         self._due[key] = 0.0
@@ -117,8 +120,9 @@ class LockoutListener:
             return
         self._due[key] = time.monotonic() + (SETTLED_SECONDS if lockout.settled else UNSETTLED_SECONDS)
         if lockout.closed and lockout.report is not None:
-            # At a start, the Lease may have been listed before the orders.
-            here = [ref for ref in self._orders(lockout) if ref.cluster == lockout.cluster]
+            # Signal the orders that do not report the revocation yet, because at startup the Lease
+            # may have been listed before them.
+            here = [ref for ref in self._affected_orders(lockout) if ref.cluster == lockout.cluster]
             self._queue.enqueue(ref for ref in here if not self._index.reports(ref, ACCESS_REVOKED))
         try:
             await self._signaller.signal_lockout(lockout)
@@ -132,13 +136,13 @@ class LockoutListener:
             if key in self._due:
                 self._due[key] = time.monotonic() + _RETRY_SECONDS
 
-    def _orders(self, lockout: Lockout) -> list[OrderRef]:
+    def _affected_orders(self, lockout: Lockout) -> list[OrderRef]:
         planes = [plane for plane in self._index.planes if plane[0] == lockout.plane_namespace]
         orders = (ref for plane in planes for ref in self._index.of_plane(plane))
-        return [ref for ref in orders if _place(ref) == _place(lockout)]
+        return [ref for ref in orders if _tenant_key(ref) == _tenant_key(lockout)]
 
 
-def _place(of: OrderRef | Lockout) -> tuple[str, bool]:
+def _tenant_key(of: OrderRef | Lockout) -> tuple[str, bool]:
     """Returns the tenant's namespace, and whether it is on a target cluster. This matches lockouts with orders.
 
     The cluster's name is left out, because a cluster can be renamed or registered under two names.

@@ -33,7 +33,7 @@ _REQUEST_SECONDS = 5.0
 _log = logging.getLogger(__name__)
 
 
-class _Available(NamedTuple):
+class _StillWaitingOrders(NamedTuple):
     """The orders that still wait for a dependency, such as OpenBao, although its probe succeeds.
 
     age       seconds since all of the orders were signalled together
@@ -62,7 +62,7 @@ class DependencyProbes:
             for dependency in awaited
             if dependency is AwaitedDependency.OPENBAO or isinstance(dependency, Server)
         ]
-        self._available: dict[tuple[AwaitedDependency | Server, Plane], _Available] = {}
+        self._available: dict[tuple[AwaitedDependency | Server, Plane], _StillWaitingOrders] = {}
 
     async def run(self) -> None:
         while True:
@@ -84,7 +84,8 @@ class DependencyProbes:
         try:
             if not await self._is_available(dependency, self._index.planes[plane].plane):
                 return
-        except Exception as error:  # the order's own step reports the cause
+        except Exception as error:
+            # Treat the dependency as available, so that the order retries and its own step reports the cause.
             _log.debug(
                 "cannot check the availability of %s of ControlPlane %s: %s",
                 dependency,
@@ -93,10 +94,10 @@ class DependencyProbes:
             )
         # The dependency has just come back, or one of the orders has recovered: all the others may now succeed too.
         if before is None or not before.orders <= orders:
-            self._available[dependency, plane] = _Available(orders)
+            self._available[dependency, plane] = _StillWaitingOrders(orders)
             self._enqueue(orders)
             return
-        # The orders keep waiting although the dependency is available. They take turns in trying again.
+        # The orders keep waiting although the dependency is available, so signal them one at a time to try again.
         available = before._replace(orders=orders, age=before.age + PROBE_SECONDS)
         if available.age - available.trial_at >= poll_intervals.error_interval(available.trial_at):
             available = available._replace(trials=available.trials + 1, trial_at=available.age)
@@ -105,12 +106,12 @@ class DependencyProbes:
 
     async def _is_available(self, dependency: AwaitedDependency | Server, plane: ControlPlane) -> bool:
         if not isinstance(dependency, Server):
-            return await self._openbao(plane)
+            return await self._is_openbao_available(plane)
         cluster, namespace, name = dependency.location(plane)
         server = await self._clusters[cluster].get(dependency.resource, namespace, name)
         return server is not None and changes.delivered(server)
 
-    async def _openbao(self, plane: ControlPlane) -> bool:
+    async def _is_openbao_available(self, plane: ControlPlane) -> bool:
         management = self._clusters[""]
         kind = STORE_KINDS[plane.store_ref["kind"]]
         store = await management.get(kind, plane.namespace if kind is SECRET_STORE else None, plane.store_ref["name"])
@@ -118,15 +119,15 @@ class DependencyProbes:
         if store is None or client is None:
             return True
         pair = {key: b64decode(value) for key, value in client["data"].items()}
-        return await asyncio.to_thread(_unsealed, store["spec"]["provider"]["vault"]["server"], pair)
+        return await asyncio.to_thread(_is_openbao_healthy, store["spec"]["provider"]["vault"]["server"], pair)
 
 
-def _unsealed(server: str, pair: Mapping[str, bytes]) -> bool:
+def _is_openbao_healthy(server: str, pair: Mapping[str, bytes]) -> bool:
     """True if OpenBao answers its health check, or if its certificate is not trusted.
 
     An untrusted certificate counts as available, because only an order's step can repair the trust.
     """
-    # hvac is slow to import.
+    # Import this module only when it is needed, because it loads hvac, which is slow to import.
     from activities.clients.openbao.connection import OpenBaoConnection, tls
 
     until = time.monotonic() + _REQUEST_SECONDS
@@ -134,7 +135,8 @@ def _unsealed(server: str, pair: Mapping[str, bytes]) -> bool:
     try:
         connection.ask("GET", "sys/health")
     except OpenBaoError as error:
-        return error.untrusted or 0 < error.status < 500  # a standby node answers 429
+        # Any HTTP status below 500 means that OpenBao is up. A standby node, for example, returns 429.
+        return error.untrusted or 0 < error.status < 500
     finally:
         connection.close()
     return True

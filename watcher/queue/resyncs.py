@@ -99,10 +99,12 @@ class PeriodicResyncs:
         index = self._index
         kind = index.registry[ref.kind]
         if kind.inspection is None and not kind.delivers:
-            return False  # a ControlPlane or a CredentialRotation
+            # ControlPlanes and CredentialRotations have nothing to resync.
+            return False
         if index.reports(ref, changes.PASSWORD_REJECTED):
-            return False  # a resync would try that password again, and could lock its user out
-        # A paused, frozen or revoked order is not Ready.
+            # A resync would try the rejected password again, and Keystone could lock the user out.
+            return False
+        # Requiring Ready also excludes paused, frozen and revoked orders.
         return index.is_ready(ref) and index.names.served(ref) == ref
 
     def _is_admin_rejected(self, plane: Plane) -> bool:
@@ -135,13 +137,15 @@ class PeriodicResyncs:
         for ref in list(index.orders_that_report(changes.ADMIN_REJECTED)):
             plane = index.plane(ref)
             if plane is None:
-                continue  # it was deleted while another order was signaled
+                # The order was deleted while this loop was signaling another one.
+                continue
             current = _Rejection(now, index.dependency_checksum(plane, ref.kind))
             rejection = known.get(ref, current)
             served = OrderRef(kind=CONTROL_PLANE.kind, cluster="", namespace=plane[0], name=plane[1])
             was_probed = index.is_ready(served) and now - rejection.since > _PROBED_SECONDS
             if was_probed or rejection.secrets != current.secrets:
-                with suppress(SignalNotAccepted):  # the next scan tries again
+                # Ignore a rejected signal, because the next scan sends it again.
+                with suppress(SignalNotAccepted):
                     await self._signaller.send_resync(ref)
                     rejection = current
             self._rejections[ref] = rejection

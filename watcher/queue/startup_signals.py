@@ -57,7 +57,7 @@ class StartupSignals:
 
     def undecided(self) -> set[OrderRef]:
         """Returns the orders that depend on a cluster whose first lists are not complete."""
-        return {ref for cluster in self._listing for ref in self._orders(cluster)}
+        return {ref for cluster in self._listing for ref in self._dependent_orders(cluster)}
 
     def end(self, cluster: str) -> None:
         """Forgets a cluster whose streams have ended."""
@@ -66,19 +66,21 @@ class StartupSignals:
     async def run(self, cluster: str, streams: Sequence[Stream]) -> None:
         """Waits for these streams' first lists, and adds the cluster's orders that need a signal to the backlog."""
         began = time.monotonic()
-        is_again = cluster in self._compared  # the loaded checkpoint is outdated by now
+        # When a cluster reconnects, the checkpoint from startup is outdated, so all of its Ready orders are signaled.
+        is_again = cluster in self._compared
         self._compared.add(cluster)
 
-        # Orders that are not Ready wait only briefly for the lists.
-        in_time = await _answered(streams, HELD_SECONDS)
+        # Signal the orders that are not Ready after `HELD_SECONDS` at the latest, even if some lists are incomplete.
+        in_time = await _wait_for_first_lists(streams, HELD_SECONDS)
         unconverged = self._held.pop(cluster)
         self._queue.add_to_backlog(unconverged, ())
         # One list that never completes must not keep the Ready orders from being checked.
-        if not await _answered(streams, COMPARED_SECONDS - HELD_SECONDS):
+        if not await _wait_for_first_lists(streams, COMPARED_SECONDS - HELD_SECONDS):
             self._enqueue_ready(cluster, every=is_again)
-            await _answered(streams)
+            await _wait_for_first_lists(streams)
 
-        # All lists are complete now. An order that was reconciled before may have missed the loss of a child.
+        # Now that all lists are complete, signal again the orders that may have been reconciled earlier, because the
+        # watcher could have missed the deletion of a child.
         once_more: list[OrderRef] = []
         if cluster:
             once_more += [ref for ref in self._index.with_keystone_on(cluster) if not self._index.is_ready(ref)]
@@ -94,7 +96,7 @@ class StartupSignals:
             signalled, orders,
         )  # fmt: skip
 
-    def _orders(self, cluster: str) -> list[OrderRef]:
+    def _dependent_orders(self, cluster: str) -> list[OrderRef]:
         """Returns the orders on the cluster, and those whose Keystone is there. For the management cluster: all."""
         beside = self._index.with_keystone_on(cluster)
         return [ref for ref in self._index if cluster in ("", ref.cluster) or ref in beside]
@@ -105,8 +107,11 @@ class StartupSignals:
         It adds all Ready orders if `every` is set, or if the checkpoint is from another release. Returns the number of
         added orders and the number of Ready orders.
         """
-        others = self._listing - {cluster}  # their own starts compare their orders
-        ready = [ref for ref in self._orders(cluster) if self._index.is_ready(ref) and ref.cluster not in others]
+        # Skip the orders on other clusters that are still being listed. The `run` call for each of those handles them.
+        others = self._listing - {cluster}
+        ready = [
+            ref for ref in self._dependent_orders(cluster) if self._index.is_ready(ref) and ref.cluster not in others
+        ]
         changed = self._checkpoint.changed(ready)
         trusts_checkpoint = self._checkpoint.is_current and not every
         wanted = changed if trusts_checkpoint else ready
@@ -115,7 +120,7 @@ class StartupSignals:
         return len(wanted), len(ready)
 
 
-async def _answered(streams: Sequence[Stream], seconds: float | None = None) -> bool:
+async def _wait_for_first_lists(streams: Sequence[Stream], seconds: float | None = None) -> bool:
     """Waits until each stream has listed its kind or found it unserved. Returns False on a timeout."""
     try:
         async with asyncio.timeout(seconds):

@@ -100,7 +100,8 @@ class WorkQueue:
         now = time.monotonic()
         fold = self._rates.fold_child if of_child else self._rates.fold
         for ref in map(self._index.names.served, orders):
-            # This signal is sure to be sent, so it replaces the one in the backlog. Any other may be dropped later.
+            # Remove the order from the backlog only if this signal is certain to be sent. Other signals can be dropped
+            # if the order is Ready.
             if not irrelevant_when_ready and origin is None:
                 self._backlog.discard(ref)
             signalled_at = self._signalled_at.get(ref, 0.0)
@@ -111,7 +112,8 @@ class WorkQueue:
             else:
                 metrics.SIGNALS.add(1, {"outcome": "folded"})
             signal.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin, may_wait=may_wait)
-            # An event that is not a child's brings the signal forward, and any event may have ended its wait.
+            # Move the signal forward if this event has a shorter merge interval, or if the signal is deferred, because
+            # the event may have removed the cause.
             if fold < signal.fold or signal.wait is not None:
                 signal.fold = min(fold, signal.fold)
                 due = max(now, signalled_at + signal.fold)
@@ -133,14 +135,14 @@ class WorkQueue:
             bucket = TokenBucket(self._rates.per_second)
             slots = asyncio.Semaphore(self._rates.concurrency)
             while True:
-                ref = await self._next()
+                ref = await self._next_due_order()
                 await bucket.take()
                 await slots.acquire()
                 self._in_flight[ref] = self._pending.pop(ref)
                 self._due.discard(ref)
                 group.create_task(self._send(ref)).add_done_callback(lambda _: slots.release())
 
-    async def _next(self) -> OrderRef:
+    async def _next_due_order(self) -> OrderRef:
         """Waits until a signal is due, and returns its order.
 
         The signal stays in `_pending` until it is sent, so that further events are merged into it.
@@ -171,7 +173,9 @@ class WorkQueue:
         while self._queue and self._queue[0][0] <= time.monotonic():
             due, _, ref = heapq.heappop(self._queue)
             signal = self._pending.get(ref)
-            if signal is not None and signal.due == due and ref not in self._in_flight:  # otherwise it is stale
+            # Skip stale heap entries, whose signal was rescheduled, dropped or sent, and orders
+            # with a signal in flight.
+            if signal is not None and signal.due == due and ref not in self._in_flight:
                 self._due.add(ref, self._index.tenant(ref), first=self._index.statistics.is_pressing(ref))
 
     def _defer(self, ref: OrderRef, signal: PendingSignal, due: float) -> None:
@@ -230,7 +234,7 @@ class WorkQueue:
         self._last_error = ""
         _log.info("Temporal accepts signals again; %d are pending", len(self._pending))
         for ref, signal in self._pending.items():
-            # The outage is over, so its signals need not wait for the end of their backoff.
+            # Temporal's outage is over, so retry the signals that it rejected without waiting for their backoff.
             if signal.attempts and not signal.alone:
                 signal.due = min(signal.due, time.monotonic())
                 self._schedule(ref, signal)

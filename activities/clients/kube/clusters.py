@@ -60,7 +60,8 @@ async def connect_trusted(
     async def renew() -> Transport:
         content = await asyncio.to_thread(read)
         chosen = context
-        # `kubectl config use-context` in another terminal must not change the identity of a running program.
+        # Keep the initial context, so that `kubectl config use-context` in another terminal does not change the
+        # identity of this process.
         if not chosen and kubeconfigs.has_context(content, first_context):
             chosen = first_context
         return await kubeconfigs.trusted(content, what, folder, chosen, person=person)
@@ -80,7 +81,9 @@ def kubeconfig_of(secret: Object) -> bytes:
     try:
         return text_files.from_base64(data["kubeconfig"] or "")
     except (KeyError, text_files.UnreadableContent):
-        raise _refused(secret, f"it has no readable key 'kubeconfig' (its keys: {', '.join(data) or 'none'})") from None
+        raise _invalid_registration(
+            secret, f"it has no readable key 'kubeconfig' (its keys: {', '.join(data) or 'none'})"
+        ) from None
 
 
 class Registration(NamedTuple):
@@ -99,48 +102,53 @@ class Registration(NamedTuple):
 def namespaces_of(secret: Object) -> list[str] | None:
     """Returns the namespaces in which the registration has orders served, or None for all. Raises `BadKubeconfig`."""
     placed = placed_namespaces_of(secret)
-    assigned = _listed(secret, _ASSIGNED) or []
+    assigned = _parse_namespace_list(secret, _ASSIGNED) or []
     if placed is None:
         if assigned:
-            raise _refused(
+            raise _invalid_registration(
                 secret,
                 f"it has {_ASSIGNED} without {_PLACED}; add the missing key, or remove {_ASSIGNED} to manage all"
                 " namespaces",
             )
         return None
     if both := sorted(set(placed) & set(assigned)):
-        raise _refused(secret, f"{both[0]!r} is under both {_PLACED} and {_ASSIGNED}; remove it from one list")
+        raise _invalid_registration(
+            secret, f"{both[0]!r} is under both {_PLACED} and {_ASSIGNED}; remove it from one list"
+        )
     return sorted(placed + assigned)
 
 
 def placed_namespaces_of(secret: Object) -> list[str] | None:
     """The namespaces in which a plane's services may be placed; None for all. Raises `BadKubeconfig`."""
-    return _listed(secret, _PLACED)
+    return _parse_namespace_list(secret, _PLACED)
 
 
-def _listed(secret: Object, key: str) -> list[str] | None:
+def _parse_namespace_list(secret: Object, key: str) -> list[str] | None:
     """The entries under a key, separated by commas or line ends. None if the key is absent."""
     data = secret.get("data") or {}
     if key not in data:
-        # An absent key means all namespaces, so a near miss such as `Namespace` or `namespaces.txt` is refused.
+        # Reject a misspelled key such as `Namespace` or `namespaces.txt`. Ignoring it would make
+        # the registration cover all namespaces.
         for other in data:
             if re.sub(r"[-_]|s?(\.txt)?$", "", other.lower()) + "s" == key.lower():
-                raise _refused(secret, f"its key {other!r} has no effect; rename it to {key}")
+                raise _invalid_registration(secret, f"its key {other!r} has no effect; rename it to {key}")
         return None
     try:
         lines = [line.strip() for line in text_files.text(text_files.from_base64(data[key] or "")).splitlines()]
     except text_files.UnreadableContent as error:
-        raise _refused(secret, f"{key} {error}") from None
+        raise _invalid_registration(secret, f"{key} {error}") from None
     entries = [entry.strip() for line in lines if line for entry in line.removesuffix(",").split(",")]
     if not entries:
-        raise _refused(secret, f"{key} key present but empty; list the namespaces, or remove the key")
+        raise _invalid_registration(secret, f"{key} key present but empty; list the namespaces, or remove the key")
     for entry in entries:
         if not text_files.NAMESPACE.fullmatch(entry):
-            raise _refused(secret, f"{key} entry {entry[:70]!r} is not a namespace name; write them as team-a,team-b")
+            raise _invalid_registration(
+                secret, f"{key} entry {entry[:70]!r} is not a namespace name; write them as team-a,team-b"
+            )
     return sorted(set(entries))
 
 
-def _refused(secret: Object, reason: str) -> BadKubeconfig:
+def _invalid_registration(secret: Object, reason: str) -> BadKubeconfig:
     return BadKubeconfig(f"the Secret that registers cluster {secret['metadata']['name']} is invalid: {reason}")
 
 
@@ -176,14 +184,14 @@ class Clusters:
             try:
                 secret = await self.registration(name)
             except UnregisteredCluster:
-                self._leave(name)
+                self._retire_client(name)
                 raise
             version = secret["metadata"]["resourceVersion"]
             if known is not None and known.version == version:
                 cluster = known.cluster
             else:
                 cluster = await connect_target(name, kubeconfig_of(secret), partial(self._renew, name))
-                self._leave(name)
+                self._retire_client(name)
             self._known[name] = _CachedClient(cluster, version, time.monotonic())
             return cluster
 
@@ -191,7 +199,7 @@ class Clusters:
         """Reads the Secret again after a failed request, so that a new token or CA takes effect at once."""
         return kubeconfigs.registered(name, kubeconfig_of(await self.registration(name)))
 
-    def _leave(self, name: str) -> None:
+    def _retire_client(self, name: str) -> None:
         """Forgets the cluster's client, and closes it once no step can still be using it."""
 
         async def close(cluster: Cluster) -> None:
@@ -208,7 +216,7 @@ class Clusters:
     async def registration(self, name: str) -> Object:
         """The Secret that registers a target cluster. Raises `UnregisteredCluster` or `ClusterError`."""
         secret = await self.management.get(SECRET, self._namespace, name)
-        if secret is None or not _registers(secret):
+        if secret is None or not _has_registration_label(secret):
             raise UnregisteredCluster(f"no Secret {self._namespace}/{name} registers a cluster with this name")
         return secret
 
@@ -223,13 +231,14 @@ class Clusters:
 
     async def close(self) -> None:
         for name in list(self._known):
-            self._leave(name)
-        await asyncio.sleep(0)  # a task that has not begun would not close anything
+            self._retire_client(name)
+        # Let the new tasks start, because a task that is canceled before it starts would never close its client.
+        await asyncio.sleep(0)
         for task in list(self._left):
             task.cancel()
         await asyncio.gather(*self._left, return_exceptions=True)
         await self.management.close()
 
 
-def _registers(secret: Object) -> bool:
+def _has_registration_label(secret: Object) -> bool:
     return REGISTRATION_LABEL.items() <= (secret["metadata"].get("labels") or {}).items()

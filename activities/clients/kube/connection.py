@@ -21,7 +21,8 @@ from activities.clients.kube.transport import Transport
 from workflows.api.kinds import Kind
 
 REQUEST_SECONDS = 10.0
-_CONCURRENT_REQUESTS = 200  # watches do not count
+# Watches do not count toward this limit.
+_CONCURRENT_REQUESTS = 200
 _RENEWALS = 2
 """Renewals for one request. After a rotation of the cluster's CA it may need the new CA and then a new login."""
 SILENCES = 3
@@ -46,7 +47,7 @@ class Request:
 
 
 @dataclass
-class _Silence:
+class _UnansweredRequests:
     """The requests in a row that got no response, the time of the first, and when the next trial is due."""
 
     count: int = 0
@@ -69,7 +70,7 @@ class Connection:
         self._name = name
         self._person = person
         self._renewal = TransportRenewer(transport, renew, self.where)
-        self._silence = _Silence()
+        self._silence = _UnansweredRequests()
         self._pauses = RetryAfterPauses()
         self._room = asyncio.Semaphore(_CONCURRENT_REQUESTS)
 
@@ -83,15 +84,15 @@ class Connection:
     async def call(self, request: Request, span: trace.Span) -> dict[str, Any]:
         """Sends the request and returns the object in the response. Raises `ClusterError`."""
         context = request.context
-        self._refuse_while_silent(context)
+        self._fail_fast_if_down(context)
         busy = ClusterError(context, 0, "NoAnswer", "the cluster is slow, and other orders are already waiting for it")
         try:
-            # Pauses count towards the time limit, which bounds how late a write can reach the server.
+            # The timeout includes any Retry-After pauses, so that it limits how late a write can reach the server.
             async with slots.using(self._name, busy), asyncio.timeout(REQUEST_SECONDS) as limit:
                 status, data = await self._exchange(request, limit)
         except (*_NO_ANSWER, ValueError) as error:
-            raise ClusterError(context, 0, type(error).__name__, self._record_silence(error)) from None
-        self._silence = _Silence()
+            raise ClusterError(context, 0, type(error).__name__, self._record_unanswered(error)) from None
+        self._silence = _UnansweredRequests()
         span.set_attribute("http.response.status_code", status)
         self.refused = f"the API server{self.where} rejected the credentials" if status == 401 else ""
         if status >= 400:
@@ -163,7 +164,8 @@ class Connection:
                 raise
             if response.status != 401:
                 return response
-            await response.read()  # frees the connection, and keeps the body for the caller
+            # Read the body now to free the connection. aiohttp keeps the body, so the caller can still read it.
+            await response.read()
             if not await self._renew(transport, RenewalCause.REJECTED, limit):
                 return response
         return await self._send_once(self.transport, request, silence)
@@ -182,7 +184,7 @@ class Connection:
         limit.reschedule(asyncio.get_running_loop().time() + REQUEST_SECONDS)
         return replaced
 
-    def _record_silence(self, error: Exception) -> str:
+    def _record_unanswered(self, error: Exception) -> str:
         """Counts a request without a response, and returns the cause."""
         if not self._silence.count:
             self._silence.since = time.monotonic()
@@ -194,7 +196,7 @@ class Connection:
             self.refused = f"requests to the API server{self.where} fail: {cause}"
         return cause
 
-    def _refuse_while_silent(self, context: str) -> None:
+    def _fail_fast_if_down(self, context: str) -> None:
         """Fails at once while a target cluster is down, except for one trial request every `SILENT_SECONDS`.
 
         Otherwise the steps that wait for the cluster would occupy all slots of the worker.

@@ -59,13 +59,11 @@ def read(file: Path) -> Fields:
 
 def parse(content: bytes, what: str) -> Fields:
     """Parses a kubeconfig, and checks that its sections are lists of named entries. `what` names it in errors."""
-    with _reported(f"{what} cannot be read"):
-        document = _document(text_files.text(content, "replace"))
+    with _as_bad_kubeconfig(f"{what} cannot be read"):
+        document = _load_json_or_yaml(text_files.text(content, "replace"))
         if not isinstance(document, dict):
             # The two prefixes are how a YAML and a JSON document that begin with `apiVersion` look in base64.
-            encoded = isinstance(document, str) and document.startswith(
-                ("YXBpVmVyc2lvb", "eyJhcGlWZXJzaW9u")
-            )  # apiVersion
+            encoded = isinstance(document, str) and document.startswith(("YXBpVmVyc2lvb", "eyJhcGlWZXJzaW9u"))
             raise _UnusableKubeconfig(
                 "it is still base64-encoded; decode it" if encoded else "it has no clusters, users and contexts"
             )
@@ -83,19 +81,20 @@ async def trusted(content: Fields, what: str, folder: Path, context: str | None,
 
     person  standard error is read by a person and is not a log
     """
-    with _reported(f"{what} cannot be used"):
-        cluster, user = _chosen(content, context)
+    with _as_bad_kubeconfig(f"{what} cannot be used"):
+        cluster, user = _cluster_and_user(content, context)
         credentials = None
         if user.get("exec"):
             info = _cluster_info(cluster, folder) if _wants_cluster_info(user["exec"]) else None
             credentials = await plugin.log_in(user["exec"], info, folder, person=person)
             user = {**user, **credentials.user}
         elif user.get("auth-provider"):
-            user = {**user, "token": await _provided_token(user)}
+            user = {**user, "token": await _auth_provider_token(user)}
         try:
-            return replace(_transport(cluster, user, folder), plugin_credentials=credentials)
+            return replace(_build_transport(cluster, user, folder), plugin_credentials=credentials)
         except _UnusableKubeconfig:
-            if credentials:  # the plugin may have returned the unusable field
+            # Discard the cached credentials, because the plugin may have returned the invalid field.
+            if credentials:
                 credentials.discard()
             raise
 
@@ -108,14 +107,14 @@ def registered(name: str, kubeconfig: bytes) -> Transport:
     """Builds a transport from a target cluster's kubeconfig. A single context need not be marked as current."""
     what = f"the kubeconfig of cluster {name}"
     content = parse(kubeconfig, what)
-    with _reported(f"{what} cannot be used"):
-        contexts = list(_entries(content, "context"))
+    with _as_bad_kubeconfig(f"{what} cannot be used"):
+        contexts = list(_entries_by_name(content, "context"))
         if not contexts:
-            _refuse_external(what, *_entries(content, "user").values())
+            _reject_external_credentials(what, *_entries_by_name(content, "user").values())
         only = contexts[0] if len(contexts) == 1 else None
-        cluster, user = _chosen(content, _string(content, "current-context") or only)
-        _refuse_external(what, cluster, user)
-        return _transport(cluster, user, Path())
+        cluster, user = _cluster_and_user(content, _string_field(content, "current-context") or only)
+        _reject_external_credentials(what, cluster, user)
+        return _build_transport(cluster, user, Path())
 
 
 def of_pod() -> Transport:
@@ -124,33 +123,37 @@ def of_pod() -> Transport:
     if not host or not port:
         raise BadKubeconfig("not running in a pod and no kubeconfig given: set C5C3_KUBECONFIG to a kubeconfig file")
     if ":" in host:
-        host = f"[{host}]"  # IPv6
+        # An IPv6 address needs brackets in a URL.
+        host = f"[{host}]"
     cluster = {"server": f"https://{host}:{port}", "certificate-authority": "ca.crt"}
-    with _reported("C5C3_KUBECONFIG is not set, and the pod's ServiceAccount cannot be used"):
-        return _transport(cluster, {"tokenFile": "token"}, SERVICE_ACCOUNT)
+    with _as_bad_kubeconfig("C5C3_KUBECONFIG is not set, and the pod's ServiceAccount cannot be used"):
+        return _build_transport(cluster, {"tokenFile": "token"}, SERVICE_ACCOUNT)
 
 
 @contextmanager
-def _reported(failure: str) -> Iterator[None]:
+def _as_bad_kubeconfig(failure: str) -> Iterator[None]:
     try:
         yield
     except (_UnusableKubeconfig, proxies.BadProxy, plugin.PluginFailed) as error:
         raise BadKubeconfig(f"{failure}: {error}") from None
 
 
-def _document(text: str) -> object:
+def _load_json_or_yaml(text: str) -> object:
     with suppress(ValueError, RecursionError):
-        return json.loads(text)  # JSON may be indented with tabs, which YAML forbids
-    text = "\n".join(line.rstrip() for line in text.split("\n"))  # PyYAML refuses trailing tabs
+        # Try JSON first, because it may be indented with tabs, which YAML forbids.
+        return json.loads(text)
+    # Strip trailing whitespace, because PyYAML rejects a tab at the end of a line.
+    text = "\n".join(line.rstrip() for line in text.split("\n"))
     try:
         return next((each for each in yaml.safe_load_all(text) if each), {})
-    except Exception as error:  # PyYAML raises built-in errors for malformed dates and tagged values
+    except Exception as error:
+        # Catch every exception, because PyYAML raises built-in errors for malformed dates and tagged values.
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1}, column {mark.column + 1})" if mark else ""
         raise _UnusableKubeconfig(f"it is not valid YAML{where}") from None
 
 
-def _string(fields: Fields, key: str) -> str:
+def _string_field(fields: Fields, key: str) -> str:
     value = fields.get(key)
     if isinstance(value, dict | list):
         raise _UnusableKubeconfig(f"{key} is not a string")
@@ -158,18 +161,18 @@ def _string(fields: Fields, key: str) -> str:
 
 
 def _is_true(fields: Fields, key: str) -> bool:
-    return _string(fields, key).lower() == "true"
+    return _string_field(fields, key).lower() == "true"
 
 
-def _entries(content: Fields, key: str) -> dict[str, Fields]:
-    return {_string(each, "name"): each.get(key) or {} for each in reversed(content.get(f"{key}s") or [])}
+def _entries_by_name(content: Fields, key: str) -> dict[str, Fields]:
+    return {_string_field(each, "name"): each.get(key) or {} for each in reversed(content.get(f"{key}s") or [])}
 
 
-def _chosen(content: Fields, context: str | None) -> tuple[Fields, Fields]:
+def _cluster_and_user(content: Fields, context: str | None) -> tuple[Fields, Fields]:
     """The cluster and the user of this context, by default of the current context."""
 
     def named(key: str, name: str) -> Fields:
-        entries = _entries(content, key)
+        entries = _entries_by_name(content, key)
         if name in entries:
             return entries[name]
         missing = f"it has no {key} {name!r}" if name else f"it has no current {key}"
@@ -177,15 +180,16 @@ def _chosen(content: Fields, context: str | None) -> tuple[Fields, Fields]:
 
     if not any(content.values()):
         raise _UnusableKubeconfig("it is empty")
-    chosen = named("context", context or _string(content, "current-context"))
-    user = _string(chosen, "user")
-    cluster = named("cluster", _string(chosen, "cluster"))
+    chosen = named("context", context or _string_field(content, "current-context"))
+    user = _string_field(chosen, "user")
+    cluster = named("cluster", _string_field(chosen, "cluster"))
     if not user or not content.get("users"):
-        return cluster, {}  # anonymous, as behind `kubectl proxy`
+        # Without a user, requests are sent anonymously, which works behind `kubectl proxy`.
+        return cluster, {}
     return cluster, named("user", user)
 
 
-def _refuse_external(what: str, *entries: Fields) -> None:
+def _reject_external_credentials(what: str, *entries: Fields) -> None:
     if used := [key for key in _EXTERNAL if any(each.get(key) for each in entries)]:
         raise BadKubeconfig(
             f"{what} uses {', '.join(used)}: only embedded credentials are accepted (certificate-authority-data,"
@@ -193,12 +197,12 @@ def _refuse_external(what: str, *entries: Fields) -> None:
         )
 
 
-def _transport(cluster: Fields, user: Fields, folder: Path) -> Transport:
-    server = _server(_string(cluster, "server").strip())
-    proxy = _string(cluster, "proxy-url").strip()
+def _build_transport(cluster: Fields, user: Fields, folder: Path) -> Transport:
+    server = _parse_server_url(_string_field(cluster, "server").strip())
+    proxy = _string_field(cluster, "proxy-url").strip()
     secure = server.scheme == "https"
-    tls, tls_digest = _tls(cluster, user, folder) if secure else (None, "")
-    server_name = _string(cluster, "tls-server-name").strip() if secure else ""
+    tls, tls_digest = _build_tls_context(cluster, user, folder) if secure else (None, "")
+    server_name = _string_field(cluster, "tls-server-name").strip() if secure else ""
     return Transport(
         str(server).rstrip("/"),
         tls=tls,
@@ -211,7 +215,7 @@ def _transport(cluster: Fields, user: Fields, folder: Path) -> Transport:
     )
 
 
-def _server(value: str) -> URL:
+def _parse_server_url(value: str) -> URL:
     if "@" in value:
         raise _UnusableKubeconfig("server contains credentials, which belong under 'users'")
     with suppress(ValueError):
@@ -221,18 +225,21 @@ def _server(value: str) -> URL:
     raise _UnusableKubeconfig(f"server {value!r} is not an address such as https://HOST:6443")
 
 
-def _credential(fields: Fields, inline: str, file: str, folder: Path, parser: Callable[[bytes | str], T]) -> T | None:
+def _read_credential(
+    fields: Fields, inline: str, file: str, folder: Path, parser: Callable[[bytes | str], T]
+) -> T | None:
     """Reads a credential that a kubeconfig can hold either itself or as a path, such as `token` and `tokenFile`.
 
     inline  the field with the credential itself, which takes precedence
     file    the field with the path
     """
-    value = _string(fields, inline)
-    path = folder / _string(fields, file)
+    value = _string_field(fields, inline)
+    path = folder / _string_field(fields, file)
     try:
         if not value:
             return parser(text_files.read(path)) if fields.get(file) else None
-        is_base64 = inline.endswith("-data") and "-----" not in value  # people also paste PEM there
+        # A `-data` field should be base64, but users also paste plain PEM into it.
+        is_base64 = inline.endswith("-data") and "-----" not in value
         return parser(text_files.from_base64(value) if is_base64 else value)
     except text_files.UnreadableContent as error:
         source = inline if value else f"{file} {path}"
@@ -242,9 +249,9 @@ def _credential(fields: Fields, inline: str, file: str, folder: Path, parser: Ca
 
 
 def _authorization(user: Fields, folder: Path) -> str:
-    if token := _credential(user, "token", "tokenFile", folder, text_files.token):
+    if token := _read_credential(user, "token", "tokenFile", folder, text_files.token):
         return f"Bearer {token.removeprefix('Bearer ')}"
-    name, password = (_string(user, key).rstrip("\r\n") for key in ("username", "password"))
+    name, password = (_string_field(user, key).rstrip("\r\n") for key in ("username", "password"))
     return "Basic " + base64.b64encode(f"{name}:{password}".encode(errors="replace")).decode() if name else ""
 
 
@@ -255,20 +262,20 @@ def _impersonation(user: Fields) -> list[tuple[str, str]]:
     given = {"User": user.get("as"), "Uid": user.get("as-uid"), "Group": user.get("as-groups")}
     given |= {f"Extra-{quote(str(key), safe='', errors='replace')}": values for key, values in extra.items()}
     return [
-        (f"Impersonate-{header}", _string({"as": each}, "as").strip())
+        (f"Impersonate-{header}", _string_field({"as": each}, "as").strip())
         for header, values in given.items()
         for each in (values if isinstance(values, list) else [values])
         if each
     ]
 
 
-def _tls(cluster: Fields, user: Fields, folder: Path) -> tuple[ssl.SSLContext, str]:
+def _build_tls_context(cluster: Fields, user: Fields, folder: Path) -> tuple[ssl.SSLContext, str]:
     """Returns the TLS context, and a digest of its certificates by which a change is noticed."""
     authority, certificate, key = (
-        _credential(fields, f"{name}-data", name, folder, text_files.pem)
+        _read_credential(fields, f"{name}-data", name, folder, text_files.pem)
         for fields, name in ((cluster, "certificate-authority"), (user, "client-certificate"), (user, "client-key"))
     )
-    # Not `create_default_context`: from Python 3.13 on it refuses older authorities that kubectl accepts.
+    # Avoid `create_default_context`, because since Python 3.13 it rejects older CAs that kubectl accepts.
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
@@ -287,7 +294,7 @@ def _tls(cluster: Fields, user: Fields, folder: Path) -> tuple[ssl.SSLContext, s
                 context.load_cert_chain(file)
         except ssl.SSLError:
             raise _UnusableKubeconfig("client-certificate and client-key are not a valid key pair") from None
-    # The digest covers the system's authorities if they are used, so that a renewal notices their change too.
+    # If the system's CAs are used, include them in the digest, so that a renewal detects when they change.
     made_from = (authority or context.get_ca_certs(binary_form=True), certificate, context.verify_mode)
     return context, hashlib.sha256(repr(made_from).encode()).hexdigest()
 
@@ -298,13 +305,13 @@ def _wants_cluster_info(fields: object) -> bool:
 
 def _cluster_info(cluster: Fields, folder: Path) -> Fields:
     """Describes the cluster for a login plugin. As in client-go, empty fields are left out, except for `config`."""
-    authority = _credential(cluster, "certificate-authority-data", "certificate-authority", folder, text_files.pem)
+    authority = _read_credential(cluster, "certificate-authority-data", "certificate-authority", folder, text_files.pem)
     info = {
-        "server": _string(cluster, "server").strip(),
-        "tls-server-name": _string(cluster, "tls-server-name").strip(),
+        "server": _string_field(cluster, "server").strip(),
+        "tls-server-name": _string_field(cluster, "tls-server-name").strip(),
         "insecure-skip-tls-verify": _is_true(cluster, "insecure-skip-tls-verify"),
         "certificate-authority-data": base64.b64encode(authority or b"").decode(),
-        "proxy-url": _string(cluster, "proxy-url").strip(),
+        "proxy-url": _string_field(cluster, "proxy-url").strip(),
         "disable-compression": _is_true(cluster, "disable-compression"),
     }
     return {**{key: value for key, value in info.items() if value}, "config": _plugin_extension(cluster)}
@@ -317,7 +324,7 @@ def _plugin_extension(cluster: Fields) -> object:
     return next((each.get("extension") for each in extensions if each.get("name") == _PLUGIN_EXTENSION), None)
 
 
-async def _provided_token(user: Fields) -> str:
+async def _auth_provider_token(user: Fields) -> str:
     """The token of the user's `auth-provider`, from the `kubernetes` package."""
     entries = {"user": user, "cluster": {}, "context": {"user": "only", "cluster": "only"}}
     content = {f"{key}s": [{"name": "only", key: fields}] for key, fields in entries.items()}
@@ -325,6 +332,7 @@ async def _provided_token(user: Fields) -> str:
     try:
         await kube_config.KubeConfigLoader(content, "only").load_and_set(configuration)
         return str(configuration.api_key["BearerToken"])
-    except Exception as error:  # other texts may quote the provider's response
+    except Exception as error:
+        # Quote only these two error types, because other errors may contain the auth provider's response.
         cause = str(error) if isinstance(error, ConfigException | OSError) else "it returned no credentials"
         raise _UnusableKubeconfig(f"authentication with auth-provider failed ({cause})") from None

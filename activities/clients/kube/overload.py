@@ -30,7 +30,7 @@ class RetryAfterPauses:
 
     def record(self, kind: Kind, error: ClusterError, retry_after: str) -> bool:
         """Starts the pause that the header `Retry-After` requests, in seconds or as a date. False if there is none."""
-        seconds = _seconds(retry_after)
+        seconds = _parse_retry_after(retry_after)
         if not (seconds > 0 and error.transient):
             return False
         concerns_whole_server = error.status in (429, 503) and _CACHE_NOT_READY not in str(error)
@@ -48,13 +48,14 @@ class RetryAfterPauses:
             until = max(self._until.get(None, 0.0), self._until.get(kind, 0.0))
             if until <= now:
                 return
-            seconds = (until - now) * random.uniform(1, 1.1)  # so that the requests do not all return at once
+            # Add jitter, so that the waiting requests are not all sent at the same moment.
+            seconds = (until - now) * random.uniform(1, 1.1)
             if until > began + PATIENCE_SECONDS:
                 raise Overloaded(context, seconds)
             await asyncio.sleep(seconds)
 
 
-def _seconds(value: str) -> float:
+def _parse_retry_after(value: str) -> float:
     try:
         date = parsedate_tz(value)
         return mktime_tz(date) - time.time() if date else float(value)

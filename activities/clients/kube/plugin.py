@@ -37,34 +37,34 @@ class PluginFailed(ValueError):
     """The plugin gave no usable credentials. The message never quotes its output, arguments or environment."""
 
 
-class _Model(BaseModel):
+class _CamelCaseModel(BaseModel):
     model_config = ConfigDict(alias_generator=to_camel, coerce_numbers_to_str=True)
 
 
-class _Variable(_Model):
+class _EnvVariable(_CamelCaseModel):
     name: str
     value: str | None = None
 
 
-class _Exec(_Model):
+class _ExecConfig(_CamelCaseModel):
     api_version: str
     command: str
     args: list[str] | None = None
-    env: list[_Variable] | None = None
+    env: list[_EnvVariable] | None = None
     install_hint: str | None = None
     interactive_mode: Literal["Never", "IfAvailable", "Always", ""] | None = None
 
 
-class _Status(_Model):
+class _ExecCredentialStatus(_CamelCaseModel):
     token: str | None = None
     client_certificate_data: str | None = None
     client_key_data: str | None = None
     expiration_timestamp: AwareDatetime | None = None
 
 
-class _ExecCredential(_Model):
+class _ExecCredential(_CamelCaseModel):
     api_version: str
-    status: _Status
+    status: _ExecCredentialStatus
 
 
 @dataclass(repr=False)
@@ -84,12 +84,12 @@ class PluginCredentials:
 
 
 @dataclass
-class _SharedLogin:
+class _CachedCredentials:
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     credentials: PluginCredentials | None = None
 
 
-_shared: WeakKeyDictionary[asyncio.AbstractEventLoop, defaultdict[str, _SharedLogin]] = WeakKeyDictionary()
+_shared: WeakKeyDictionary[asyncio.AbstractEventLoop, defaultdict[str, _CachedCredentials]] = WeakKeyDictionary()
 
 
 async def log_in(fields: object, cluster: dict[str, Any] | None, folder: Path, *, person: bool) -> PluginCredentials:
@@ -99,31 +99,32 @@ async def log_in(fields: object, cluster: dict[str, Any] | None, folder: Path, *
     cluster  the cluster's description, if the plugin has `provideClusterInfo`
     person   standard error is read by a person and is not a log
     """
-    plugin = _parsed(fields, folder)
+    plugin = _parse_exec_config(fields, folder)
     key = json.dumps([plugin.model_dump(), cluster], default=str)
-    shared = _shared.setdefault(asyncio.get_running_loop(), defaultdict(_SharedLogin))[key]
+    shared = _shared.setdefault(asyncio.get_running_loop(), defaultdict(_CachedCredentials))[key]
     async with shared.lock:
         if shared.credentials is None or shared.credentials.expires_at <= time.time():
             try:
-                shared.credentials = _credentials(plugin, await _run(plugin, cluster, person=person))
+                shared.credentials = _parse_credentials(plugin, await _run(plugin, cluster, person=person))
             except PluginFailed as error:
                 raise PluginFailed(f"authentication with {plugin.command} failed ({error})") from None
         return shared.credentials
 
 
-def _parsed(fields: object, folder: Path) -> _Exec:
+def _parse_exec_config(fields: object, folder: Path) -> _ExecConfig:
     try:
-        plugin = _Exec.model_validate(fields)
+        plugin = _ExecConfig.model_validate(fields)
     except ValidationError as error:
         first = error.errors()[0]
         place = ".".join(str(part) for part in ("exec", *first["loc"]))
         raise PluginFailed(f"{place} is not valid: {first['msg']}") from None
-    if os.sep in plugin.command:  # a bare command is left for PATH lookup
+    # Resolve a path relative to the kubeconfig's folder. A bare command name is looked up in PATH instead.
+    if os.sep in plugin.command:
         plugin.command = os.path.join(folder, plugin.command)
     return plugin
 
 
-async def _run(plugin: _Exec, cluster: dict[str, Any] | None, *, person: bool) -> bytes:
+async def _run(plugin: _ExecConfig, cluster: dict[str, Any] | None, *, person: bool) -> bytes:
     """Runs the plugin and returns its standard output."""
     with _prompts(person=person) as stderr:
         attended = stderr != subprocess.DEVNULL
@@ -149,7 +150,7 @@ async def _run(plugin: _Exec, cluster: dict[str, Any] | None, *, person: bool) -
 
 
 async def _start(
-    plugin: _Exec, cluster: dict[str, Any] | None, stderr: int | None, *, interactive: bool
+    plugin: _ExecConfig, cluster: dict[str, Any] | None, stderr: int | None, *, interactive: bool
 ) -> asyncio.subprocess.Process:
     spec: dict[str, Any] = {"interactive": interactive}
     if cluster is not None:
@@ -158,7 +159,8 @@ async def _start(
     environment = dict(os.environ)
     for variable in plugin.env or ():
         environment[variable.name] = variable.value or ""
-    environment["KUBERNETES_EXEC_INFO"] = json.dumps(request, default=str)  # YAML may have read a text as a date
+    # `default=str` is needed because the YAML parser may have turned a string in the kubeconfig into a date.
+    environment["KUBERNETES_EXEC_INFO"] = json.dumps(request, default=str)
     try:
         return await asyncio.create_subprocess_exec(
             plugin.command,
@@ -194,7 +196,7 @@ def _prompts(*, person: bool) -> Iterator[int | None]:
             os.close(terminal)
 
 
-def _credentials(plugin: _Exec, output: bytes) -> PluginCredentials:
+def _parse_credentials(plugin: _ExecConfig, output: bytes) -> PluginCredentials:
     try:
         answer = _ExecCredential.model_validate_json(output)
     except ValidationError:
@@ -212,7 +214,8 @@ def _credentials(plugin: _Exec, output: bytes) -> PluginCredentials:
     credentials = PluginCredentials({key: value for key, value in returned.items() if value})
     if not credentials.user:
         raise PluginFailed("it returned no credentials")
-    # A past date means that the clocks differ. The server then decides, or every request would run the plugin.
+    # Ignore an expiry in the past, which indicates clock skew, because every request would run the plugin again. The
+    # credentials are then used until the server rejects them.
     if status.expiration_timestamp and status.expiration_timestamp.timestamp() > time.time():
         credentials.expires_at = status.expiration_timestamp.timestamp()
     return credentials

@@ -53,10 +53,12 @@ class SharedReads:
 
         Only for objects that the watcher watches: a later change signals the order, which is then reconciled again.
         """
-        from temporalio import activity  # slow to import, and the command line does not need it
+        # Import temporalio only here, because it is slow to import and the CLI does not need it.
+        from temporalio import activity
 
         queued = 0.0
         if activity.in_activity():
-            info = activity.info()  # both times are the server's
+            # Both timestamps come from the Temporal server, so clock skew does not affect their difference.
+            info = activity.info()
             queued = (info.started_time - info.current_attempt_scheduled_time).total_seconds()
         return await self.after(time.monotonic() - queued, kind, namespace, name)

@@ -57,10 +57,11 @@ class TransportRenewer:
             return False
         is_paused = time.monotonic() < self._paused_until.get(cause, 0.0)
         if failed is self.transport and not self.is_running and not is_paused:
-            # The renewal serves all requests, so it must not inherit the first one's trace or log context.
+            # All requests share the renewal, so it must not inherit the trace or log context of the first one.
             self._running = asyncio.create_task(self._run(self._renew, cause), context=Context())
         if failed is self.transport and self._running is not None:
-            await asyncio.wait([self._running])  # a request that times out does not cancel the renewal
+            # Use `asyncio.wait`, so that a timeout of this request does not cancel the shared renewal.
+            await asyncio.wait([self._running])
         return failed is not self.transport
 
     def answered(self, transport: Transport, status: int) -> None:
@@ -87,11 +88,12 @@ class TransportRenewer:
             _log.warning("%s%s, and the credentials cannot be renewed: %s", cause.value, self._where, error)
             return
         finally:
-            # Only a login plugin's credentials expire. Running the plugin is costly, so it gets the longer pause.
+            # Expired credentials always come from an exec plugin. Running a plugin is expensive, so
+            # wait longer before the next renewal.
             runs_plugin = self.transport.has_expired
             self._paused_until[cause] = time.monotonic() + (PLUGIN_PAUSE_SECONDS if runs_plugin else PAUSE_SECONDS)
         if renewed.server != self.transport.server:
-            # A step must not read from one cluster and then write to another.
+            # Keep the old transport, because a step must not read from one cluster and then write to another.
             _log.warning(
                 "%s%s, and the kubeconfig now points to a different server, %s",
                 cause.value,
@@ -99,10 +101,12 @@ class TransportRenewer:
                 renewed.server,
             )
             return
-        if renewed.is_like(self.transport):  # its open connections may still work
+        if renewed.is_like(self.transport):
+            # The settings are unchanged, so keep the old transport, whose open connections may still work.
             self.transport.plugin_credentials = renewed.plugin_credentials
             return
         self._former.append(self.transport)
         self.transport = renewed
-        if len(self._former) > _KEPT:  # watches on the closed transport reconnect
+        if len(self._former) > _KEPT:
+            # Close the oldest transport. Any watches that still use it will reconnect.
             await self._former.pop(0).close()

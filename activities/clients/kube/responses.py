@@ -22,7 +22,8 @@ async def lines(content: aiohttp.StreamReader) -> AsyncGenerator[bytes]:
             del buffer[: end + 1]
             if line.strip():
                 yield line
-        await asyncio.sleep(0)  # a burst of events must not starve other tasks
+        # Yield to the event loop, so that a burst of events does not starve other tasks.
+        await asyncio.sleep(0)
 
 
 def parsed(data: bytes) -> dict[str, Any] | None:

@@ -90,12 +90,12 @@ class OpenBaoConnection:
     def __init__(self, bao: OpenBaoAddress, context: ssl.SSLContext, jwt: str, seconds: float, until: float) -> None:
         if not bao.server.startswith("https://"):
             raise OpenBaoError(f"OpenBao URL {bao.server!r} in the secret store must use https://", transient=False)
-        self._session = _Session()
+        self._session = _NoRedirectSession()
         self._session.trust_env = False
         self._session.adapters.clear()
-        self._session.mount("https://", _Pinned(context))
+        self._session.mount("https://", _FixedTlsAdapter(context))
         read_own_writes(self._session)
-        # The raw adapter, because hvac's client takes tokens, addresses and certificates from the environment.
+        # Use hvac's raw adapter, because `hvac.Client` takes tokens, addresses and certificates from the environment.
         self._adapter = hvac.adapters.RawAdapter(
             base_uri=bao.server,
             token="",
@@ -128,8 +128,7 @@ class OpenBaoConnection:
     ) -> Body | None:
         """Sends a request and returns the response's body. Raises `OpenBaoError`.
 
-        With `absent`, a 404 for a missing entry returns None. A 404 because nothing is mounted at the path still
-        raises.
+        With `absent`, a 404 for a missing entry returns None. A 404 for a missing mount still raises.
         """
         url = f"{self._bao.server.rstrip('/')}/v1/{path}"
         with (
@@ -137,26 +136,26 @@ class OpenBaoConnection:
             openbao_request(method) as answered,
         ):
             try:
-                status, data = self._answer(method, path, body, seconds or self._default_seconds)
+                status, data = self._send_following_redirect(method, path, body, seconds or self._default_seconds)
             except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
-                cause = _innermost(error)
+                cause = _root_cause(error)
                 text = f"OpenBao did not respond to {method} {path}: {_describe_cause(cause)}"
                 if _runs_statements(path) and isinstance(error, requests.ReadTimeout):
                     text = f"{database_errors.SILENT} {text}"
                 reason = type(cause).__name__
-                raise OpenBaoError(self._redacted(text), reason=reason, untrusted=_untrusted(cause)) from None
+                raise OpenBaoError(self._redacted(text), reason=reason, untrusted=_is_untrusted_ca(cause)) from None
             span.set_attribute("http.response.status_code", status)
             answered(status)
-            return self._result(method, path, status, data, absent=absent)
+            return self._parse_response(method, path, status, data, absent=absent)
 
-    def _result(self, method: str, path: str, status: int, data: bytes, *, absent: bool) -> Body | None:
+    def _parse_response(self, method: str, path: str, status: int, data: bytes, *, absent: bool) -> Body | None:
         if 200 <= status < 300:
-            return _parsed(data) or {}
+            return _parse_json_object(data) or {}
         text = self._redacted(_error_text(data))
         if absent and status == 404 and _NO_ROUTE not in text:
             return None
-        is_from_proxy = status == 503 and "errors" not in (_parsed(data) or {})
-        hint = _NO_BACKEND if is_from_proxy else _hint(status, path, text)
+        is_from_proxy = status == 503 and "errors" not in (_parse_json_object(data) or {})
+        hint = _NO_BACKEND if is_from_proxy else _error_hint(status, path, text)
         error_type = NoConnection if database_errors.NO_CONNECTION in text else OpenBaoError
         raise error_type(
             f"{hint}OpenBao returned {status} for {method} {path}: {text}",
@@ -165,7 +164,7 @@ class OpenBaoConnection:
             closed=_NOT_ALLOWED in text,
         )
 
-    def _answer(self, method: str, path: str, body: Body | None, seconds: float) -> tuple[int, bytes]:
+    def _send_following_redirect(self, method: str, path: str, body: Body | None, seconds: float) -> tuple[int, bytes]:
         """Returns status and body. Follows one redirect from a standby node to the active node."""
         self._adapter.namespace = self._namespace_of(path) or None
         for _ in range(2):
@@ -176,7 +175,7 @@ class OpenBaoConnection:
             response = self._adapter.request(
                 method, f"/v1/{path}", json=body, stream=True, timeout=(min(left, _CONNECT_SECONDS), left)
             )
-            data = _body(response, until)
+            data = _read_body(response, until)
             active_node = _origin(response.headers.get("Location", ""))
             if response.status_code not in _FOLLOWED_REDIRECTS or not active_node:
                 break
@@ -209,14 +208,14 @@ class OpenBaoConnection:
         return text
 
 
-class _Session(requests.Session):
+class _NoRedirectSession(requests.Session):
     """Ignores redirects. Otherwise requests reads a redirect's whole body, even when it does not follow it."""
 
     def get_redirect_target(self, resp: Any) -> None:
         return None
 
 
-class _Pinned(requests.adapters.HTTPAdapter):
+class _FixedTlsAdapter(requests.adapters.HTTPAdapter):
     """Uses exactly one TLS context, so that neither requests nor the environment can add an authority."""
 
     def __init__(self, context: ssl.SSLContext) -> None:
@@ -243,7 +242,8 @@ def tls(pair: Mapping[str, bytes]) -> ssl.SSLContext:
         )
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # a company's issuer is an intermediate, without its root
+    # Allow partial chains, because `ca.crt` may contain a company's intermediate CA without its root.
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
         context.load_verify_locations(cadata=_pem(pair, "ca.crt").decode())
         with nameless(_pem(pair, "tls.crt") + _pem(pair, "tls.key")) as file:
@@ -280,7 +280,7 @@ def _runs_statements(path: str) -> bool:
     return creds_path("") in path
 
 
-def _hint(status: int, path: str, text: str) -> str:
+def _error_hint(status: int, path: str, text: str) -> str:
     """Returns the cause of this response or what an administrator can do about it, or an empty string."""
     if _runs_statements(path) and status in (400, 500) and (cause := database_errors.cause_of(text)):
         return f"{cause} "
@@ -290,9 +290,11 @@ def _hint(status: int, path: str, text: str) -> str:
         if "unknown role" in text:
             return _STALE_STANDBY
         return _OLD_ONBOARDING if _NOT_ALLOWED in text else ""
-    if status == 403:  # a permission is missing
+    # A 403 means that the operator lacks a permission, which the setup steps grant.
+    if status == 403:
         return _BOOTSTRAP
-    if status in (400, 404) and path.startswith("auth/"):  # the auth role or its mount is missing
+    # Under `auth/`, these statuses mean that the operator's role or the auth mount has not been created.
+    if status in (400, 404) and path.startswith("auth/"):
         return _BOOTSTRAP
     return ""
 
@@ -308,7 +310,7 @@ def _origin(url: str) -> str:
     return f"https://{parts.netloc}"
 
 
-def _body(response: requests.Response, until: float) -> bytes:
+def _read_body(response: requests.Response, until: float) -> bytes:
     """Reads the body within a deadline. A socket timeout alone would never end a trickling response."""
     data = b""
     while chunk := response.raw.read1(_BODY_LIMIT, decode_content=True):
@@ -323,7 +325,7 @@ def _body(response: requests.Response, until: float) -> bytes:
     return data
 
 
-def _parsed(data: bytes) -> Body | None:
+def _parse_json_object(data: bytes) -> Body | None:
     try:
         document = json.loads(data) if data else None
     except ValueError:
@@ -333,13 +335,13 @@ def _parsed(data: bytes) -> Body | None:
 
 def _error_text(data: bytes) -> str:
     """Returns the response's `errors`, or else its whole body."""
-    errors = (_parsed(data) or {}).get("errors")
+    errors = (_parse_json_object(data) or {}).get("errors")
     if isinstance(errors, list) and errors:
         return "; ".join(" ".join(str(error).split()) for error in errors)
     return data.decode(errors="replace").strip() or "(empty response)"
 
 
-def _innermost(error: BaseException) -> BaseException:
+def _root_cause(error: BaseException) -> BaseException:
     """Returns the root cause. requests and urllib3 nest it in `reason` or in `args`."""
     inner: Any = error
     while True:
@@ -351,7 +353,7 @@ def _innermost(error: BaseException) -> BaseException:
         inner = nested
 
 
-def _untrusted(cause: BaseException) -> bool:
+def _is_untrusted_ca(cause: BaseException) -> bool:
     """True if either side does not trust the authority of the other's certificate."""
     if isinstance(cause, ssl.SSLCertVerificationError):
         return cause.verify_code in _OTHER_AUTHORITY

@@ -14,7 +14,7 @@ NO_CONNECTION = "failed to find entry for connection"
 _SQL_ERROR = re.compile(r"\bError (\d+)(?: \([0-9A-Z]{5}\))?: ")
 """The prefix of a database error in OpenBao's response, with or without the SQL state."""
 
-# The first pattern that matches counts.
+# The order matters, because `cause_of` returns the message of the first pattern that matches.
 _CAUSES = {
     NO_CONNECTION: f"OpenBao has no connection configured for this MariaDB server: run {ONBOARDING}.",
     READ_ONLY: "The MariaDB Service points to a read-only server, as happens during a switchover or maintenance.",

@@ -57,7 +57,7 @@ class OpenBao:
             try:
                 connection = await asyncio.shield(opening)
             except asyncio.CancelledError:
-                opening.add_done_callback(self._abandon)
+                opening.add_done_callback(self._close_abandoned_connection)
                 raise
             try:
                 yield Session(connection, self._pool)
@@ -65,7 +65,7 @@ class OpenBao:
                 await asyncio.shield(_in_thread(self._pool, connection.close))
 
     def _open(self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float) -> OpenBaoConnection:
-        # hvac is slow to import.
+        # Import this module only when it is needed, because it loads hvac, which is slow to import.
         from activities.clients.openbao.connection import OpenBaoConnection, tls
 
         try:
@@ -87,7 +87,7 @@ class OpenBao:
             raise
         return connection
 
-    def _abandon(self, opening: asyncio.Future[OpenBaoConnection]) -> None:
+    def _close_abandoned_connection(self, opening: asyncio.Future[OpenBaoConnection]) -> None:
         """Revokes a login that succeeded after its caller was cancelled."""
         if not opening.cancelled() and opening.exception() is None:
             self._pool.submit(opening.result().close)
@@ -107,13 +107,13 @@ class Session:
 
     async def read_role(self, name: str) -> Body | None:
         """Returns the role as OpenBao stores it, or None if it does not exist."""
-        response = await self._run(lambda: self._connection.ask("GET", _role(name), absent=True))
+        response = await self._run(lambda: self._connection.ask("GET", _role_path(name), absent=True))
         if response is None:
             return None
         return dict(response.get("data") or {})
 
     async def write_role(self, name: str, role: Body) -> None:
-        await self._run(lambda: self._connection.ask("POST", _role(name), role))
+        await self._run(lambda: self._connection.ask("POST", _role_path(name), role))
 
     async def revoke(self, name: str) -> None:
         """Revokes the role's leases synchronously, so that its users are gone before the role is deleted."""
@@ -121,13 +121,14 @@ class Session:
         try:
             await self._run(lambda: self._connection.ask("POST", path, {"sync": True}, absent=True))
         except OpenBaoError as error:
-            if error.status != 400:  # OpenBao answers 400 if it cannot drop a user on the database
+            # OpenBao returns 400 if it cannot drop a user in the database.
+            if error.status != 400:
                 raise
             raise UsersNotRevoked(str(error), error.status, transient=True) from None
 
     async def delete_role(self, name: str) -> None:
         """Deletes the role if it exists."""
-        await self._run(lambda: self._connection.ask("DELETE", _role(name), absent=True))
+        await self._run(lambda: self._connection.ask("DELETE", _role_path(name), absent=True))
 
     async def run(self, name: str, role: Body, seconds: float | None = None) -> bool:
         """Runs SQL on the MariaDB through a temporary role. Returns False if a statement fails with `TAKEN`.
@@ -141,7 +142,8 @@ class Session:
         try:
             await self._run(lambda: self._connection.ask("GET", creds_path(name), seconds=seconds))
         except OpenBaoError as error:
-            with suppress(OpenBaoError):  # the first error is the one to report
+            # Ignore a failure of this cleanup, so that it does not hide the original error.
+            with suppress(OpenBaoError):
                 await self.delete_role(name)
             if error.sql == TAKEN:
                 return False
@@ -158,5 +160,5 @@ class Session:
             await asyncio.wait([asking])
 
 
-def _role(name: str) -> str:
+def _role_path(name: str) -> str:
     return f"{ENGINE}/roles/{name}"

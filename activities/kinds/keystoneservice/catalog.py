@@ -51,7 +51,7 @@ async def provision_catalog(shared: StepContext) -> Decision:
         on_regions = describe_plain(manifests.entry(order, catalog), projection.seen)
         decision = name_other_services(decision, await _other_services(ctx, catalog, projection.seen))
         # This check comes last, so that a failure still lets the step reconcile the catalog and release old claims.
-        if catalog.registered_limits and (refusal := unsupported.check_limits(await _assignments(ctx))):
+        if catalog.registered_limits and (refusal := unsupported.check_limits(await _list_role_assignments(ctx))):
             return replace(decision, verdict=refusal)
     on_unknown_children = unmanaged_children.describe(
         unmanaged_children.mentions(unsupported.children(ctx.marks, projection.seen))
@@ -61,7 +61,7 @@ async def provision_catalog(shared: StepContext) -> Decision:
     )
 
 
-async def _assignments(ctx: ServiceContext) -> list[Child]:
+async def _list_role_assignments(ctx: ServiceContext) -> list[Child]:
     try:
         listed = await ctx.management.list(KORC_ROLE_ASSIGNMENT, ctx.plane.namespace, labels=ctx.marks.labels)
     except NotServed:

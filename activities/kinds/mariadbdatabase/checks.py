@@ -40,7 +40,7 @@ async def ask_server(ctx: DatabaseContext, seen: Observed, session: Session, use
         if await _has_lost_access(ctx, seen, session, user):
             dropped_user = fingerprint(user)
         if not (dropped_user and _is_short_of_time(ctx)):
-            lost_key = await _keep_schema(ctx, session)
+            lost_key = await _recreate_schema_if_dropped(ctx, session)
     except OpenBaoError as error:
         _log.info("the delivered user and its schema could not be checked: %s", error, extra=ctx.log)
     return ServerReport(dropped_user, lost_key)
@@ -76,14 +76,15 @@ def _is_short_of_time(ctx: DatabaseContext) -> bool:
 
 async def _has_lost_access(ctx: DatabaseContext, seen: Observed, session: Session, user: bytes) -> bool:
     """True if the MariaDB reports that the delivered user has been dropped or locked, or has no grant."""
-    # A new credential is not checked before its delivery is reported, so a wrong result cannot cause a fetch loop.
+    # Skip the check until the status reports the current credential as delivered. Otherwise a wrong result could make
+    # the order fetch new credentials in a loop.
     if ctx.inputs.order.status.get("credentialsRefreshedAt") != credential.refresh_time(ctx.order, seen):
         return False
     check_user = users.check_user_script(user, ctx.plane.keystone_namespace)
     return not await session.run(ctx.checking_role_name, check_user, _CHECK_SECONDS)
 
 
-async def _keep_schema(ctx: DatabaseContext, session: Session) -> str:
+async def _recreate_schema_if_dropped(ctx: DatabaseContext, session: Session) -> str:
     """Creates the schema again if it was dropped. Returns the order's key if the schema has another comment.
 
     mariadb-operator would create it again too, but hours later and without the key.

@@ -174,17 +174,18 @@ async def reissuing_untrusted_certificate(ctx: DatabaseContext) -> AsyncIterator
         yield
     except OpenBaoError as error:
         if error.untrusted and ctx.guard is not None:
-            await _reissue(ctx, ctx.guard)
+            await _reissue_certificate(ctx, ctx.guard)
         raise
 
 
-async def _reissue(ctx: DatabaseContext, guard: WriteGuard) -> None:
+async def _reissue_certificate(ctx: DatabaseContext, guard: WriteGuard) -> None:
     """Deletes the certificate's Secret so that cert-manager reissues it, unless it was issued recently."""
     namespace = ctx.inputs.order.plane_namespace
     secret = await ctx.management.get(SECRET, namespace, CLIENT)
     meta = secret["metadata"] if secret else {}
     if (meta.get("annotations") or {}).get("cert-manager.io/certificate-name") != CLIENT:
-        return  # cert-manager has not written this Secret, and would not replace it
+        # Do not delete a Secret that cert-manager has not written, because cert-manager would not replace it.
+        return
     if datetime.now(UTC) - datetime.fromisoformat(meta["creationTimestamp"]) < _YOUNGEST_REISSUED:
         return
     await guard.check()
@@ -262,7 +263,8 @@ def open_session(
     if not ctx.plane_is_gone:
         return ctx.openbao.session(bao, client, until)
     if is_last_attempt():
-        until = now + SECONDS_WITHOUT_PLANE  # without the plane, not even a slow OpenBao may block the deletion
+        # Shorten the session, because a slow OpenBao must not block the deletion once the ControlPlane is gone.
+        until = now + SECONDS_WITHOUT_PLANE
     return ctx.openbao.session(bao, client, until, SECONDS_WITHOUT_PLANE)
 
 

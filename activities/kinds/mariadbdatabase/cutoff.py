@@ -51,7 +51,8 @@ async def drop_users(shared: StepContext, lockout: Lockout) -> LockoutProgress:
             return impossible(_WHAT, message)
         return pending(_WHAT, f"OpenBao cannot drop the database users: {error}")
     if lockout.undo and not progress.linger:
-        return nothing_to_do()  # nothing is pending, and the order gives the access back by itself
+        # No revocation is pending, and the order's next reconciliation restores its access.
+        return nothing_to_do()
     return progress
 
 
@@ -84,7 +85,8 @@ async def _drop_users(ctx: DatabaseContext) -> LockoutProgress:
         if not could_fetch:
             return done(_WHAT, remark)
         removing = await projection.drive(lambda seen: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, seen))
-    await remove_role(ctx, bao)  # a fetch that was under way may have ended only now
+    # Revoke again, because a fetch by External Secrets that was in progress may have just created another user.
+    await remove_role(ctx, bao)
     return of_removal(_WHAT, removing, remark)
 
 

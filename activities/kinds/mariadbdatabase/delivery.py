@@ -47,7 +47,7 @@ async def deliver_database(shared: StepContext) -> Decision:
         ctx.read_once(ctx.management, SECRET, ctx.plane.namespace, name),
         ctx.read_once(ctx.management, EXTERNAL_SECRET, ctx.plane.namespace, name),
     )
-    values = _values(ctx, to, decoded(credential), ca)
+    values = _secret_data(ctx, to, decoded(credential), ca)
     fingerprints = {key: fingerprint(value) for key, value in values.items()}
     return await _deliver(ctx, SecretContent(to, fingerprints, _refresh_time(external_secret)), values)
 
@@ -61,20 +61,20 @@ async def _deliver(ctx: DatabaseContext, content: SecretContent, values: dict[st
 
     async with ctx.projection_over({SECRET: ctx.home}, fill=fill) as projection:
         await projection.get(secret)
-        former_user = _user_in(projection.seen.of(secret))
+        former_user = _username_fingerprint(projection.seen.of(secret))
         decision = await projection.drive(lambda seen: delivery.decide_delivery(order, content, seen.of(secret)))
         live = projection.seen.of(secret)
 
-    if ctx.guard is None or former_user in ("", _user_in(live)):
+    if ctx.guard is None or former_user in ("", _username_fingerprint(live)):
         return decision
-    # The write has replaced an earlier user. The status has to show when the new user was fetched.
+    # The Secret now has a different database user, so wait for that user's fetch time, which the status reports.
     refreshed_at = await _await_refresh_time(ctx, ctx.guard, content.refreshed_at)
     details = {**ctx.log, "username": values["username"].decode(errors="replace"), "refreshTime": refreshed_at}
     _log.info("delivered a refreshed database credential", extra=details)
     return delivery.decide_delivery(order, replace(content, refreshed_at=refreshed_at), live)
 
 
-def _values(ctx: DatabaseContext, to: Address, credential: dict[str, bytes], ca: bytes | None) -> dict[str, bytes]:
+def _secret_data(ctx: DatabaseContext, to: Address, credential: dict[str, bytes], ca: bytes | None) -> dict[str, bytes]:
     """Returns the data of the delivered Secret. `ca` is None if no CA is delivered."""
     user = credential.get("username", b"")
     password = credential.get("password", b"")
@@ -124,7 +124,8 @@ async def _await_refresh_time(ctx: DatabaseContext, guard: WriteGuard, refresh_t
     name = manifests.credentials_name(ctx.inputs.ref)
     reported = ctx.inputs.order.status.get("credentialsRefreshedAt")
     deadline = time.monotonic() + min(_STATUS_SECONDS, guard.left)
-    with suppress(ClusterError):  # the delivery has already succeeded
+    # Ignore a failed read, because the credential has already been delivered.
+    with suppress(ClusterError):
         while refresh_time == reported and time.monotonic() < deadline:
             await asyncio.sleep(_STATUS_SECONDS / 10)
             external_secret = await ctx.management.get(EXTERNAL_SECRET, ctx.plane.namespace, name)
@@ -136,6 +137,6 @@ def _refresh_time(external_secret: Object | None) -> str:
     return child_of(EXTERNAL_SECRET, external_secret).status.refresh_time if external_secret else ""
 
 
-def _user_in(secret: Child | None) -> str:
+def _username_fingerprint(secret: Child | None) -> str:
     """Returns the fingerprint of the user name in this Secret, or an empty string."""
     return secret.data.get("username", "") if secret else ""

@@ -60,7 +60,7 @@ _TIME_RESOLUTION = 1.0
 
 
 @dataclass(frozen=True)
-class _Inputs:
+class _OpenBaoInputs:
     """Holds what the step has read for its work in OpenBao. Decisions do not receive these values.
 
     client  the data of the client certificate's Secret
@@ -77,8 +77,9 @@ async def provision_database(shared: StepContext) -> Decision:
     """Creates schema, OpenBao role and credential, up to the Secret that External Secrets writes."""
     ctx = DatabaseContext.of(shared)
     if ctx.guard is not None and ctx.inputs.order.status.get("secretName"):
-        await _keep_delivered(ctx)
-        ctx.forget_reads()  # the delivery may have waited for External Secrets
+        await _deliver_refreshed_credential(ctx)
+        # Discard the cached reads, which may be outdated if the delivery has waited for External Secrets.
+        ctx.forget_reads()
     try:
         keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
     except (UnregisteredCluster, BadKubeconfig) as error:
@@ -94,14 +95,14 @@ async def provision_database(shared: StepContext) -> Decision:
     return decision
 
 
-async def _keep_delivered(ctx: DatabaseContext) -> None:
+async def _deliver_refreshed_credential(ctx: DatabaseContext) -> None:
     """Delivers a refreshed credential before anything else can fail, because the old one expires within a day."""
     with suppress(ClusterError):
         await deliver_database(ctx)
 
 
 async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
-    inputs = await _read_beside_plane(ctx, projection)
+    inputs = await _read_plane_namespace(ctx, projection)
     ctx = replace(ctx, bao=inputs.bao)
     order = ctx.order
     prerequisites = await projection.drive(lambda seen: provision.decide_prerequisites(order, seen))
@@ -110,14 +111,16 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
 
     must_revoke = credential.must_revoke(order, projection.seen) and not ctx.inputs.order.paused
     if must_revoke and (ctx.guard is None or is_reported_true(ctx.inputs.order.status, reasons.DATABASE_READY)):
-        # The status is written only after the step, so it has to report this before the password stops working.
+        # Return before revoking anything, so that the status announces the revocation before the password stops
+        # working. The status is written only after the step.
         ctx.note_skipped_write()
         return credential.revocation_due()
     if ctx.guard is None and not ctx.inputs.order.was_ready:
-        # The poll of a waiting order relies on the status, or it would log in every time.
+        # When a waiting order is polled, trust the role name in its status, to avoid logging in to
+        # OpenBao at every poll.
         if ctx.inputs.order.status.get("roleName") != order.role_name:
-            return _role_is_due(ctx)
-        return await _fetch(ctx, projection, ServerReport())
+            return _report_unwritten_role(ctx)
+        return await _fetch_credential(ctx, projection, ServerReport())
 
     if must_revoke:
         ctx = await ctx.resuming(f"revocation up to {order.revokes}")
@@ -134,12 +137,12 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
             report = ServerReport(connections_left=await ctx.once("revoke all", partial(_revoke_all, ctx, session)))
         else:
             report = await checks.ask_server(ctx, projection.seen, session, inputs.user)
-    decision = await _fetch(ctx, projection, replace(report, lost_at=await checks.schema_lost_at(ctx)))
+    decision = await _fetch_credential(ctx, projection, replace(report, lost_at=await checks.schema_lost_at(ctx)))
     await ctx.discard_journal()
     return decision
 
 
-async def _fetch(ctx: DatabaseContext, projection: Projection, report: ServerReport) -> Decision:
+async def _fetch_credential(ctx: DatabaseContext, projection: Projection, report: ServerReport) -> Decision:
     """Creates the Database and the children that fetch the credential, and passes on a request for a new one."""
     order = ctx.order
     is_requested = bool(credential.new_requests(order, projection.seen))
@@ -161,7 +164,7 @@ async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: C
     """
     namespace = ctx.plane.keystone_namespace
     name = manifests.database(ctx.order)["metadata"]["name"]
-    # The worker has no right to get a Database. A list by name costs the same.
+    # List the Database by name, because the worker lacks the `get` permission for Databases.
     own, server = await asyncio.gather(
         keystone.list(DATABASE, namespace, name=name),
         ctx.read_once(keystone, *ObjectKey.of(manifests.mariadb(ctx.order))),
@@ -172,7 +175,8 @@ async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: C
     if own["items"] or ctx.guard is None:
         return
 
-    # Only the Databases that we create have the label, so all others have to be compared by name.
+    # Only Databases created by this operator have the schema label, so also list the unlabeled ones
+    # and compare their schema names.
     labelled, unlabelled = await asyncio.gather(
         keystone.list(DATABASE, namespace, labels=manifests.schema_label(ctx.schema_name)),
         keystone.list(DATABASE, namespace, labels={f"!{SCHEMA_HASH}": None}),
@@ -182,7 +186,7 @@ async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: C
             projection.take(DATABASE, raw)
 
 
-async def _read_beside_plane(ctx: DatabaseContext, projection: Projection) -> _Inputs:
+async def _read_plane_namespace(ctx: DatabaseContext, projection: Projection) -> _OpenBaoInputs:
     """Reads the objects in the plane's namespace, and watches for the Secrets that do not exist yet."""
     order = ctx.order
     namespace = ctx.plane.namespace
@@ -205,7 +209,7 @@ async def _read_beside_plane(ctx: DatabaseContext, projection: Projection) -> _I
         projection.follow_secret(namespace, CLIENT)
     if not credential.has_login(order, projection.seen):
         projection.follow_secret(namespace, name)
-    return _Inputs(bao, client, decoded(fetched_secret).get("username", b""))
+    return _OpenBaoInputs(bao, client, decoded(fetched_secret).get("username", b""))
 
 
 # -- OpenBao -----------------------------------------------------------------------------------------------------------
@@ -213,7 +217,8 @@ async def _read_beside_plane(ctx: DatabaseContext, projection: Projection) -> _I
 
 @asynccontextmanager
 async def _session(ctx: DatabaseContext, client: dict[str, bytes]) -> AsyncIterator[Session]:
-    if not is_issued(client):  # cert-manager has issued it while this step waited
+    if not is_issued(client):
+        # Read the client certificate again, because cert-manager has issued it while this step was waiting.
         client = decoded(await ctx.management.get(SECRET, ctx.plane.namespace, CLIENT))
     async with (
         naming_missing_store(ctx),
@@ -230,8 +235,9 @@ async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, 
     """
     order = ctx.order
     has_database = seen.of(manifests.database(order)) is not None
-    # An order that has a role and a Database has claimed its schema already. After a restore, the role is missing in
-    # the status or in OpenBao. That order is checked, because the schema may have got another owner since the backup.
+    # An order with an OpenBao role and a Database has already claimed its schema. If the role is missing from the
+    # status or from OpenBao, as after a restore, check the claim again, because another order may own the schema by
+    # now.
     was_served = has_database and not order.new
     if ctx.guard is None or (was_served and has_role):
         return None
@@ -247,12 +253,13 @@ async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, 
     if claim is not None:
         key = claim.key
     elif order.new and not has_database:
-        # The order has made nothing yet, so it uses the key that a claim of its own would have.
+        # A new order has no claim yet, so use its UID, which is the key that its claim would have.
         key = order.uid
     else:
         key = ""
     if not key:
-        return None  # CobaltCore or an earlier release has made the schema, so the server cannot name its owner
+        # Skip the ownership check, because a schema created by CobaltCore or an earlier release has no key.
+        return None
 
     namespace = ctx.plane.keystone_namespace
     if order.new:
@@ -264,7 +271,8 @@ async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, 
     try:
         is_ours = await session.run(order.claiming_role_name, create)
         if order.new and not is_ours and await session.run(order.claiming_role_name, check_not_foreign):
-            # No schema has the name, but users have grants on it. They may be this order's, from before a restore.
+            # The schema does not exist, but database users still have grants on its name. They may be this order's
+            # users from before a restore, so revoke those and try again.
             await session.revoke(order.role_name)
             is_ours = await session.run(order.claiming_role_name, create)
             if not is_ours:
@@ -278,7 +286,8 @@ async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, 
         if not error.closed:
             raise
         return provision.not_onboarded(str(error))
-    # Only a new order is refused. An order that has had a role has been using the schema, with or without the key.
+    # Reject only a new order. An order that has had an OpenBao role already uses the schema, even
+    # if the key is missing.
     if order.new and not is_ours:
         return provision.foreign_schema(order, key)
     return None
@@ -293,9 +302,10 @@ async def _write_role(ctx: DatabaseContext, session: Session, stored: Role | Non
     if stored is not None and users.same_role(stored, order.role):
         return None
     if ctx.guard is None:
-        return _role_is_due(ctx)
+        return _report_unwritten_role(ctx)
     await ctx.guard.check()
-    with with_status(roleName=order.role_name):  # the write may have succeeded although its response was lost
+    # Report the role name even after an error, because the write may have succeeded although its response was lost.
+    with with_status(roleName=order.role_name):
         await session.write_role(order.role_name, order.role)
         written = await session.read_role(order.role_name)
         if written is None or not users.same_role(written, order.role):
@@ -305,7 +315,7 @@ async def _write_role(ctx: DatabaseContext, session: Session, stored: Role | Non
     return None
 
 
-def _role_is_due(ctx: DatabaseContext) -> Decision:
+def _report_unwritten_role(ctx: DatabaseContext) -> Decision:
     """Ends a read-only check that cannot confirm the role, and has the order reconciled."""
     ctx.note_skipped_write()
     return provision.role_unwritten(ctx.order)
@@ -322,7 +332,8 @@ async def _revoke_all(ctx: DatabaseContext, session: Session) -> str:
     await close_and_revoke(ctx, session, own, servers)
     end = await confirm_end(ctx, session, own)
     if end is RevocationResult.LOGINS_LEFT:
-        await ctx.discard_journal()  # the next attempt has to check again
+        # Discard the recorded results, so that the next attempt checks the database users again.
+        await ctx.discard_journal()
         remedy = users.describe_lock(own.schema, own.delivered)
         text = f"a database user still has access, because OpenBao has no lease for it. {remedy}"
         raise OpenBaoError(text, transient=False)

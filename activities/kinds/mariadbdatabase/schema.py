@@ -89,9 +89,10 @@ async def drop_schema(ctx: DatabaseContext, bao: OpenBaoAddress | None, leaving:
     """
     server = await leaving.cluster.get(MARIADB, leaving.namespace, leaving.mariadb)
     if server is None or server["metadata"].get("deletionTimestamp"):
-        return SchemaDisposition.RELEASED  # the schema goes with its server
+        # The MariaDB is gone or being deleted, and the schema is deleted with it.
+        return SchemaDisposition.RELEASED
     if bao is None:
-        _log.warning("schema not dropped because its owner cannot be checked without OpenBao", extra=_details(ctx))
+        _log.warning("schema not dropped because its owner cannot be checked without OpenBao", extra=_log_fields(ctx))
         return SchemaDisposition.KEPT
     client = await read_client(ctx)
     async with open_session(ctx, bao, client) as session:
@@ -111,26 +112,27 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: SchemaRemoval) 
     except OpenBaoError as error:
         if not error.closed or ctx.inputs.order.status.get("roleName"):
             raise
-        # The connection to this MariaDB allows no OpenBao roles of orders, so the schema was never created either.
-        _log.info("nothing to drop, because the order never created a schema: %s", error, extra=_details(ctx))
+        # OpenBao's database connection does not allow the roles of orders, so this order never created a schema.
+        _log.info("nothing to drop, because the order never created a schema: %s", error, extra=_log_fields(ctx))
         return SchemaDisposition.KEPT
 
-    # The drop fails in the same way for a foreign schema and for one with tables. Only the latter stays claimed.
+    # The drop fails in the same way if the schema has another owner and if it has tables, so check the owner.
     if not dropped and not with_data:
         is_ours = await run("check the owner", schema.check_not_foreign_script(name, leaving.key, leaving.namespace))
         if is_ours:
-            return SchemaDisposition.KEPT  # it was not dropped because it has tables
+            # The schema is this order's and has tables, so its name stays claimed.
+            return SchemaDisposition.KEPT
     if not dropped and with_data and leaving.had_database:
         # After a manual drop, mariadb-operator creates the schema again, without the order's key as its comment.
         dropped = await run("drop if empty", schema.drop_recreated_script(name, leaving.namespace))
     if dropped and leaving.had_database:
         await free_name(ctx, session, leaving)
     if dropped:
-        _log.info("schema dropped", extra=_details(ctx))
+        _log.info("schema dropped", extra=_log_fields(ctx))
     elif leaving.had_database:
-        _log.warning("schema not dropped because its ownership comment is missing", extra=_details(ctx))
+        _log.warning("schema not dropped because its ownership comment is missing", extra=_log_fields(ctx))
     else:
-        _log.info("schema not dropped because it is not owned by this order", extra=_details(ctx))
+        _log.info("schema not dropped because it is not owned by this order", extra=_log_fields(ctx))
     return SchemaDisposition.RELEASED
 
 
@@ -159,11 +161,12 @@ async def settle_claim(ctx: DatabaseContext, guard: WriteGuard, claim_name: str,
     order_id = ctx.inputs.ref.workflow_id
     labels = ctx.marks.labels
     if fate is SchemaDisposition.KEPT:
-        # An order that was taken over from CobaltCore has no claim yet.
+        # Create the claim if it is missing, because an order that was taken over from CobaltCore has none yet.
         if await claims.claim(ctx.management, namespace, claim_name, order_id, labels) == order_id:
             await claims.relabel(ctx.management, namespace, claim_name, dict.fromkeys(labels))
     elif await claims.holder_of(ctx.management, namespace, claim_name) == order_id:
-        # The claim has no labels if an earlier order of this name has retained the schema.
+        # Restore the labels, so that the claim is deleted below. It has none if an earlier order of
+        # this name retained the schema.
         await claims.relabel(ctx.management, namespace, claim_name, labels)
     keep = (manifests.unrevoked_name(ctx.inputs.ref), manifests.journal_name(ctx.inputs.ref))
     await claims.drop(ctx.management, namespace, labels, keep=keep)
@@ -180,5 +183,5 @@ async def add_key(ctx: DatabaseContext, guard: WriteGuard, claim_name: str) -> N
         await claims.relabel(ctx.management, order.plane_namespace, claim_name, {manifests.SCHEMA_KEY: order.uid})
 
 
-def _details(ctx: DatabaseContext) -> dict[str, str]:
+def _log_fields(ctx: DatabaseContext) -> dict[str, str]:
     return {**ctx.log, "schema": ctx.schema_name}

@@ -29,7 +29,7 @@ class UnrevokedUsersRecord:
 
 
 async def read(ctx: DatabaseContext) -> UnrevokedUsersRecord | None:
-    lease = await ctx.management.get(LEASE, *_place(ctx))
+    lease = await ctx.management.get(LEASE, *_lease_location(ctx))
     if lease is None:
         return None
     annotations = lease["metadata"].get("annotations") or {}
@@ -42,7 +42,7 @@ async def start_wait(ctx: DatabaseContext, guard: WriteGuard, record: UnrevokedU
     if record is not None and record.missing_since is not None:
         return record.missing_since
     now = datetime.now(UTC)
-    namespace, name = _place(ctx)
+    namespace, name = _lease_location(ctx)
     annotations = {_SCHEMA: ctx.schema_name, _MISSING_SINCE: rfc3339(now)}
     await guard.check()
     if record is None:
@@ -62,12 +62,14 @@ async def end_wait(ctx: DatabaseContext, guard: WriteGuard, record: UnrevokedUse
 
 async def delete(ctx: DatabaseContext, guard: WriteGuard, record: UnrevokedUsersRecord) -> None:
     await guard.check()
-    await ctx.management.delete(LEASE, *_place(ctx), record.uid)
+    await ctx.management.delete(LEASE, *_lease_location(ctx), record.uid)
 
 
 async def _annotate(ctx: DatabaseContext, record: UnrevokedUsersRecord, annotations: dict[str, str]) -> None:
-    await ctx.management.patch(LEASE, *_place(ctx), {"metadata": {"uid": record.uid, "annotations": annotations}})
+    await ctx.management.patch(
+        LEASE, *_lease_location(ctx), {"metadata": {"uid": record.uid, "annotations": annotations}}
+    )
 
 
-def _place(ctx: DatabaseContext) -> tuple[str, str]:
+def _lease_location(ctx: DatabaseContext) -> tuple[str, str]:
     return ctx.inputs.order.plane_namespace, manifests.unrevoked_name(ctx.inputs.ref)

@@ -65,7 +65,7 @@ class Broker:
         `tls` is True if the connection uses TLS.
         """
         if tls and self.bus.demands_client_certificate:
-            return self._demands_certificate()
+            return self._describe_certificate_requirement()
         return ""
 
     async def ask(
@@ -82,7 +82,7 @@ class Broker:
                     return answers
                 return await _with_foreign_users(api, topology, seen, answers, wanted)
         except rabbitmq.CertificateNotVerified as error:
-            return BrokerReport(error=self._unverified(f"the management API of {self.bus}", error))
+            return BrokerReport(error=self._describe_unverified_certificate(f"the management API of {self.bus}", error))
         except rabbitmq.ClientCertificateRequired:
             return BrokerReport(
                 error=f"The management API of {self.bus} requires a client certificate, which is not supported. Set"
@@ -99,10 +99,12 @@ class Broker:
 
         `tls` is True if the delivered address uses TLS.
         """
-        results = await side_by_side(*(self._login(ctx, topology, number, tls=tls) for number in numbers))
+        results = await side_by_side(*(self._test_credential(ctx, topology, number, tls=tls) for number in numbers))
         return {number: login for number, login in zip(numbers, results, strict=True) if login is not None}
 
-    async def _login(self, ctx: StepContext, topology: Topology, number: int, *, tls: bool) -> LoginResult | None:
+    async def _test_credential(
+        self, ctx: StepContext, topology: Topology, number: int, *, tls: bool
+    ) -> LoginResult | None:
         password = await read_value(ctx, topology.children, f"{PASSWORD}{number}", "password")
         if not password:
             return None
@@ -110,16 +112,18 @@ class Broker:
             return LoginResult(LoginState.UNSUPPORTED, cause)
         to = self.bus.plain_address
         trust = None
-        if tls and self.bus.has_tls:  # otherwise a proxy at the published endpoint terminates TLS
-            # The delivery checks the delivered host against the certificate's names.
+        # If clients use TLS but the broker has none, a proxy terminates TLS, so the test uses the plain port.
+        if tls and self.bus.has_tls:
+            # Only the broker's own name is verified here. The delivery step checks that the
+            # certificate covers the delivered host.
             to = self.bus.tls_address
             trust = rabbitmq.TlsVerification(self.certificate.authority, self.bus.server_name)
         try:
             await rabbitmq.log_in(to, topology.vhost_name, topology.user_name(number), password, trust)
         except rabbitmq.CertificateNotVerified as error:
-            return LoginResult(LoginState.UNKNOWN, self._unverified(str(self.bus), error))
+            return LoginResult(LoginState.UNKNOWN, self._describe_unverified_certificate(str(self.bus), error))
         except rabbitmq.ClientCertificateRequired:
-            return LoginResult(LoginState.UNSUPPORTED, self._demands_certificate())
+            return LoginResult(LoginState.UNSUPPORTED, self._describe_certificate_requirement())
         except rabbitmq.PasswordLoginUnsupported:
             return LoginResult(
                 LoginState.UNSUPPORTED,
@@ -130,16 +134,16 @@ class Broker:
                 LoginState.UNKNOWN, f"{self.bus} did not respond to an authentication attempt at {to}: {error}"
             )
         except rabbitmq.BrokerLoginRejected as error:
-            return LoginResult(_classify(error), str(error))
+            return LoginResult(_classify_rejection(error), str(error))
         return LoginResult(LoginState.OPEN)
 
-    def _demands_certificate(self) -> str:
+    def _describe_certificate_requirement(self) -> str:
         remedy = "Set ssl_options.fail_if_no_peer_cert = false in its additionalConfig"
         if not self.bus.tls_only:
             remedy += ", or publish the non-TLS port"
         return f"{self.bus} requires a client certificate. {_ONLY_PASSWORD} {remedy}."
 
-    def _unverified(self, server: str, error: rabbitmq.CertificateNotVerified) -> str:
+    def _describe_unverified_certificate(self, server: str, error: rabbitmq.CertificateNotVerified) -> str:
         if self.missing_secret:
             remedy = self.missing_secret
         elif self.bus.certificate_secret:
@@ -153,7 +157,7 @@ class Broker:
         return f"The certificate of {server} cannot be verified: {error}. {remedy}"
 
 
-def _classify(refusal: rabbitmq.BrokerLoginRejected) -> LoginState:
+def _classify_rejection(refusal: rabbitmq.BrokerLoginRejected) -> LoginState:
     if refusal.code == 403:
         return LoginState.NO_USER
     # All other rejections have the code 530, and differ only in their text.
@@ -177,19 +181,21 @@ async def _vhost_and_users(api: rabbitmq.ManagementClient, topology: Topology, s
         return BrokerReport()
 
     by_generation = {topology.generation_of(permission["user"]): permission for permission in permissions or ()}
-    by_generation.pop(0, None)  # ignore users whose names do not belong to this order
+    # Ignore users whose names do not belong to this order. `generation_of` returns 0 for them.
+    by_generation.pop(0, None)
     with_child = topology.children.generations(BROKER_USER, USER, seen)
     permitted: set[int] = set()
     others: set[int] = set()
     connected: set[int] = set()
     for number in by_generation:
         user = topology.user_name(number)
-        # A user without a child is either a leftover of this order, or a foreign user with the same name.
+        # A broker user without a User object is either a leftover of this order or someone else's user of the same
+        # name. Only the latter has permissions in other vhosts.
         if number not in with_child and await _uses_other_vhosts(api, user, topology.vhost_name):
             others.add(number)
             continue
         permitted.add(number)
-        # Connections only decide when an old user is deleted, so the newest user needs no request.
+        # Query connections only for replaced users, because they only determine when such a user can be deleted.
         is_replaced = number in with_child and number < max(with_child)
         if is_replaced and await api.get("connections", "username", user, columns="name"):
             connected.add(number)
@@ -264,7 +270,8 @@ async def find(management: Cluster, namespace: str, name: str) -> Broker:
     # A missing TLS Secret does not raise, because connections without TLS still work. `missing_secret` reports it.
     needed = [own_name]
     if not certificate.authority:
-        needed.append(clients_name)  # it may be the one that has the broker's CA
+        # The broker's CA was not found, so it may be in the Secret that `tls.caSecretName` refers to.
+        needed.append(clients_name)
     for secret_name in needed:
         if secret_name and secrets[secret_name] is None:
             return Broker(bus, certificate, login, f"Secret {namespace}/{secret_name} of {named} is missing.")

@@ -36,18 +36,18 @@ def certificate_in(own_secret: Object | None, clients_secret: Object | None) -> 
     own_ca = text_of(own_secret, CA)
     clients_ca = text_of(clients_secret, CA)
     pem = text_of(own_secret, "tls.crt")
-    chain = _parsed(pem)
+    chain = _parse_certificates(pem)
     if not chain:
         return Certificate(authority=own_ca or clients_ca)
 
     authority = own_ca
     if not _has_signed(own_ca, chain) and _has_signed(clients_ca, chain):
-        # The CA beside the certificate stays too, because it may be the root above the clients' CA.
+        # Also keep the CA from the broker's own Secret, because it may be the root that signed the clients' CA.
         authority = "\n".join(filter(None, (own_ca, clients_ca)))
-    return Certificate(chain=pem, authority=authority, names=_names(chain[0]))
+    return Certificate(chain=pem, authority=authority, names=_host_names(chain[0]))
 
 
-def _parsed(pem: str) -> list[x509.Certificate]:
+def _parse_certificates(pem: str) -> list[x509.Certificate]:
     try:
         return x509.load_pem_x509_certificates(pem.encode())
     except (ValueError, x509.InvalidVersion):
@@ -56,7 +56,7 @@ def _parsed(pem: str) -> list[x509.Certificate]:
 
 def _has_signed(bundle: str, chain: list[x509.Certificate]) -> bool:
     """True if a CA in the bundle has signed a part of the chain. A renewed CA has the same name, but another key."""
-    for issuer in _parsed(bundle):
+    for issuer in _parse_certificates(bundle):
         for certificate in chain:
             try:
                 certificate.verify_directly_issued_by(issuer)
@@ -66,7 +66,7 @@ def _has_signed(bundle: str, chain: list[x509.Certificate]) -> bool:
     return False
 
 
-def _names(certificate: x509.Certificate) -> tuple[str, ...]:
+def _host_names(certificate: x509.Certificate) -> tuple[str, ...]:
     """Returns the hosts that the certificate covers. As in OpenSSL, the common name counts only without a DNS name."""
     try:
         alternatives = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value

@@ -35,14 +35,14 @@ class _BrokerReportOutdated(Exception):
 
 async def projection_of(ctx: StepContext) -> Projection:
     """Returns a `Projection` that fills each new Secret with its user's name and a new password."""
-    return await ctx.projection(fill=partial(_with_login, Topology(_manifests(ctx), "")))
+    return await ctx.projection(fill=partial(_fill_user_secret, Topology(_manifests(ctx), "")))
 
 
 async def read(ctx: StepContext, projection: Projection) -> Topology:
     """Reads the order's children into the projection, and returns the builder of their manifests."""
     children = _manifests(ctx)
     await projection.list(children.plane.namespace, (*KINDS, SECRET), contents=True)
-    # A child cannot move to another broker, so the one that it names takes precedence over the plane's.
+    # An existing child cannot move to another broker, so its broker takes precedence over the ControlPlane's.
     for child in projection.seen.children.values():
         if child.kind in KINDS and ctx.marks.sweeps(child.kind, child.metadata):
             return Topology(children, cluster_of(child))
@@ -65,7 +65,7 @@ async def converge(
         except _BrokerReportOutdated:
             continue
 
-        # The round before has requested a repair that the broker does not show yet, so it gets one more round.
+        # Run one more round if the previous round requested a repair that the broker does not show yet.
         awaits_repair = changed and answers.needs_repair
         changed = projection.seen.children != before
         if ctx.guard is None or ctx.guard.left < rabbitmq.SECONDS:
@@ -80,7 +80,8 @@ async def _drive(projection: Projection, known: set[ObjectKey], decide: Callable
     """Drives the decision until a User or the Vhost disappears. `known` are the children when the broker was asked."""
 
     def decide_unless_outdated(seen: Observed) -> D:
-        # With the old answers, a user that has just been deleted would look like a stray, and be created again.
+        # Query the broker again once a User or Vhost object is gone. The old report still lists the deleted user, so
+        # the decision would recreate its object.
         if any(key.kind in (BROKER_USER, BROKER_VHOST) for key in known - seen.children.keys()):
             raise _BrokerReportOutdated
         known.update(seen.children)
@@ -95,7 +96,7 @@ def _manifests(ctx: StepContext) -> Manifests:
     return Manifests(ctx.marks, ctx.inputs.plane or stand_in)
 
 
-def _with_login(topology: Topology, body: Object) -> Object:
+def _fill_user_secret(topology: Topology, body: Object) -> Object:
     if body["kind"] != SECRET:
         return body
     number = generation(body["metadata"]["name"].rpartition("-v")[2])

@@ -19,7 +19,8 @@ from workflows.reconcile.observed import Observed
 async def cut_off_users(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
     """Records on the Vhost that all generations are revoked, and removes their users from the broker."""
     if lockout.undo:
-        return nothing_to_do()  # the order finishes the removal by itself, because the Vhost has the request
+        # The revocation is recorded on the Vhost, so the order's own reconciliation finishes removing the old users.
+        return nothing_to_do()
 
     def record_request(seen: Observed) -> LockoutProgress:
         vhost = ctx.children.own(BROKER_VHOST, "vhost", seen)

@@ -94,8 +94,8 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
                 return RemovalDecision()
 
         def unanswered(cause: str, *, can_pass: bool = True) -> RemovalDecision:
-            if has_trace or (can_pass and not _has_waited(ctx)):
-                return _waiting(cause)
+            if has_trace or (can_pass and not _has_wait_expired(ctx)):
+                return _blocked_by_broker(cause)
             _log_unchecked(ctx, topology, cause)
             return RemovalDecision()
 
@@ -114,7 +114,8 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
             if answers.error:
                 return unanswered(answers.error)
             removing = decide(topology, answers, seen)
-            # Without a vhost there is no connection, and a vhost that no order has made has had no user of an order.
+            # The order can have open connections only if the vhost exists, and its tag, the children or the status show
+            # that an order has used it.
             had_users = TAG in (answers.tags or ()) or (has_trace and answers.tags is not None)
             if needs_all_replicas and had_users and not removing.left:
                 return replace(removing, left=removal.describe_unclosed(rabbit.bus))
@@ -135,7 +136,7 @@ async def _remove_unchecked(
     return await projection.drive(partial(decide, topology, None))
 
 
-def _has_waited(ctx: StepContext) -> bool:
+def _has_wait_expired(ctx: StepContext) -> bool:
     deleted = ctx.inputs.order.deleted
     return deleted is not None and datetime.now(UTC) >= deleted + _TRACELESS_WAIT
 
@@ -149,6 +150,6 @@ def _child_names(seen: Observed) -> list[str]:
     return sorted(key.name for key in seen.children if key.kind in KINDS)
 
 
-def _waiting(cause: str) -> RemovalDecision:
+def _blocked_by_broker(cause: str) -> RemovalDecision:
     message = f"{cause} Deletion is blocked, because the users and the vhost would otherwise remain in the broker."
     return RemovalDecision(held=(not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_BROKER, message),))

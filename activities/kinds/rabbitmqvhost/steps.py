@@ -62,7 +62,8 @@ async def deliver_vhost(ctx: StepContext) -> Decision:
     if to is None:
         return Decision(verdict=delivery.no_address(ref, ctx.plane, rabbit.bus))
     tls = delivery.has_tls(ref, ctx.plane, rabbit.bus)
-    if tls and rabbit.missing_secret:  # a delivery would take the CA out of a working Secret
+    # Wait for the missing TLS Secret, because delivering now would remove the CA from the order's working Secret.
+    if tls and rabbit.missing_secret:
         return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_ADMIN, rabbit.missing_secret))
 
     users = users_in(ctx.inputs.order.status)
@@ -79,7 +80,8 @@ async def deliver_vhost(ctx: StepContext) -> Decision:
     additional = {}
     if tls and rabbit.certificate.authority:
         additional[delivery.CA] = rabbit.certificate.authority
-    # After `rotate --now`, the leaked user stays until its successor is delivered.
+    # After `rotate --now`, do not wait for the backup, because the leaked user stays valid until
+    # its successor is delivered.
     is_revoking = (users.revoked_generation or 0) < revoked(vhost)
     decision = await deliver(ctx, delivery.LAYOUT, values, additional, users.last_rotation if is_revoking else None)
     if not decision.verdict.status:
@@ -97,7 +99,8 @@ async def request_vhost_user(ctx: StepContext, generation: int) -> None:
 async def _check_new_order(ctx: StepContext, rabbit: Broker) -> Decision | None:
     """Refuses a new order if the broker admits no password or the store for the backup is not ready. Else None."""
     if ctx.inputs.order.status.get("passwordGeneration"):
-        return None  # an order that has users goes on, because the older ones still have to end
+        # Never block an order that already has users, because its replaced users still have to be deleted.
+        return None
     if cause := rabbit.unsupported(tls=delivery.has_tls(ctx.inputs.ref, ctx.plane, rabbit.bus)):
         return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.NOT_SUPPORTED, cause))
     if fault := await stores.backup_fault(ctx):
@@ -128,7 +131,7 @@ async def _provision(ctx: StepContext, projection: Projection, topology: Topolog
         answers = await rabbit.ask(topology, projection.seen, lambda answers: users(answers).wanted)
         wanted = users(answers).wanted
         await projection.get_missing(topology.secret(wanted), topology.user(wanted), topology.permission(wanted))
-        # The logins come last, or the list of connections would contain them.
+        # Test the credentials last, so that the test connections do not appear in the broker's list of connections.
         return replace(answers, logins=await rabbit.logins(ctx, topology, users(answers).logins_to_try, tls=tls))
 
     def decide(answers: BrokerReport, seen: Observed) -> Decision:
