@@ -22,7 +22,7 @@ ALIASES: dict[str, dict[str, str]] = {
 """For each former module, where its names are now. `*` stands for all public names of a module."""
 
 
-class _FormerModules(MetaPathFinder, Loader):
+class _AliasModuleFinder(MetaPathFinder, Loader):
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
@@ -40,4 +40,4 @@ class _FormerModules(MetaPathFinder, Loader):
                 setattr(module, former, names[name])
 
 
-sys.meta_path.append(_FormerModules())
+sys.meta_path.append(_AliasModuleFinder())

@@ -44,7 +44,8 @@ class Child(Model):
     kind: Kind
     metadata: Meta
     spec: dict[str, Any] = Field(default_factory=dict)
-    status: ChildStatus = Field(default_factory=ChildStatus)  # pydantic would copy an instance deeply
+    # Use a factory, because pydantic would deep-copy a default instance for every Child.
+    status: ChildStatus = Field(default_factory=ChildStatus)
     data: dict[str, str] = Field(default_factory=dict)
     immutable: bool = False
     partial: bool = False

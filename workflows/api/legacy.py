@@ -24,6 +24,7 @@ def last_probed_keystone(plane: ControlPlane) -> ExternalKeystone:
     external = plane.spec.services.keystone.external
     if not external.ca_bundle_secret_ref.name:
         return external
-    # The bundle can be edited without the spec. K-ORC's copy changes only after a probe.
+    # Use K-ORC's copy of the CA, which changes only after a successful probe. The original Secret can be edited at any
+    # time without a change to the spec.
     copy = SecretKeyRef(name=plane.cred_ref["secretName"], key="cacert")
     return external.model_copy(update={"ca_bundle_secret_ref": copy})

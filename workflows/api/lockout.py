@@ -153,7 +153,7 @@ class Lockout(Model):
             "other_names": frozenset(),
             "uid": meta.get("uid", ""),
             "resource_version": meta.get("resourceVersion", ""),
-            "report": _answer(annotations.get(REPORT, ""), lockout.requested),
+            "report": _parse_report(annotations.get(REPORT, ""), lockout.requested),
             "intact": frozenset(annotations.get(INTACT, "").split()),
             "unready": frozenset(annotations[UNREADY].split()) if UNREADY in annotations else None,
             "projects": frozenset(annotations.get(PROJECTS, "").split()),
@@ -189,7 +189,7 @@ class Lockout(Model):
     @property
     def covers_projects(self) -> bool:
         """True if projects are to be disabled or, by an undo, enabled."""
-        # The command of release 0.2.0 drops `disable_projects` from the request, and keeps the record.
+        # Check the recorded projects too, because the CLI of release 0.2.0 drops `disable_projects` from the request.
         return self.disable_projects or bool(self.projects)
 
     @property
@@ -244,7 +244,7 @@ def shortened(message: str) -> str:
     return message.encode()[:_LONGEST_MESSAGE].decode(errors="ignore")
 
 
-def _answer(text: str, requested: datetime) -> LockoutReport | None:
+def _parse_report(text: str, requested: datetime) -> LockoutReport | None:
     """Parses a report. Returns None if it is invalid, or answers an earlier request."""
     try:
         report = LockoutReport.model_validate_json(text)

@@ -61,9 +61,11 @@ def parsed(annotations: Mapping[str, str]) -> ProbedLogin | None:
 def as_probed(plane: ControlPlane, record: ProbedLogin | None) -> ControlPlane:
     """Returns the plane with the recorded login in place of the login in its spec. All other fields are current."""
     if record is None:
-        return _before_first_record(plane)
+        return _without_verified_credential(plane)
     korc = plane.spec.korc.model_copy(update={"admin_credential": record.admin_credential})
-    spec = _with_external(plane, record.external).spec.model_copy(update={"region": record.region, "korc": korc})
+    spec = _with_external_keystone(plane, record.external).spec.model_copy(
+        update={"region": record.region, "korc": korc}
+    )
     return plane.model_copy(update={"spec": spec, "keystone_id": record.keystone_id})
 
 
@@ -75,14 +77,14 @@ def is_true_for_spec(plane: ControlPlane) -> bool:
     return condition.observed_generation in (None, plane.metadata.generation)
 
 
-def _before_first_record(plane: ControlPlane) -> ControlPlane:
-    # Without a record, a True condition holds only for the spec that it was about.
+def _without_verified_credential(plane: ControlPlane) -> ControlPlane:
+    # No verified credential is recorded yet, so ignore a True condition if the spec has been edited since it was set.
     if plane.admin_credential_ready and not is_true_for_spec(plane):
         plane = legacy.with_unready_admin(plane, WAITING_FOR_KORC)
-    return _with_external(plane, legacy.last_probed_keystone(plane))
+    return _with_external_keystone(plane, legacy.last_probed_keystone(plane))
 
 
-def _with_external(plane: ControlPlane, external: ExternalKeystone) -> ControlPlane:
+def _with_external_keystone(plane: ControlPlane, external: ExternalKeystone) -> ControlPlane:
     keystone = plane.spec.services.keystone.model_copy(update={"external": external})
     services = plane.spec.services.model_copy(update={"keystone": keystone})
     return plane.model_copy(update={"spec": plane.spec.model_copy(update={"services": services})})

@@ -28,7 +28,7 @@ _REMAINING_ACCESS = (
 )
 
 
-def _duration(value: Any) -> Any:
+def _parse_go_duration(value: Any) -> Any:
     """Parses Go's notation, such as `1.5h` or `720h0m0s`, to whole seconds. Pydantic handles any other value."""
     if not isinstance(value, str):
         return value
@@ -37,7 +37,8 @@ def _duration(value: Any) -> Any:
     if seconds is None:
         return value
     if value.startswith("-"):
-        return timedelta()  # a negative duration counts as zero
+        # Treat a negative duration as zero.
+        return timedelta()
     return timedelta(seconds=round(seconds))
 
 
@@ -46,7 +47,7 @@ def whole_seconds(time: datetime) -> datetime:
     return time.astimezone(UTC).replace(microsecond=0)
 
 
-Duration = Annotated[timedelta, BeforeValidator(_duration)]
+Duration = Annotated[timedelta, BeforeValidator(_parse_go_duration)]
 Time = Annotated[datetime, AfterValidator(whole_seconds)]
 Generation = Annotated[int, AfterValidator(lambda number: max(number, 1))]
 
@@ -76,7 +77,7 @@ def password_lifetime(expires_at: datetime | None, next_rotation: datetime | Non
     """Returns the lifetime of a Keystone password, or None if Keystone does not let it expire."""
     if expires_at is None:
         return None
-    # Without a schedule, a person has to request the rotation.
+    # Without a schedule, the password must be rotated manually, so report it as due a day before it expires.
     return Lifetime(expires_at=expires_at, replace_at=next_rotation or expires_at - _NOTICE_WITHOUT_SCHEDULE)
 
 
@@ -120,7 +121,8 @@ class CredentialStatus(Model):
             return None
         replace_at = expires_at - schedule.grace_period
         if self.previous_delete_at and not self.delivered_expires_at:
-            replace_at = max(replace_at, self.previous_delete_at)  # a rotation waits for a running grace period
+            # The next rotation cannot start until the previous credential's grace period is over.
+            replace_at = max(replace_at, self.previous_delete_at)
         return Lifetime(expires_at=expires_at, replace_at=replace_at)
 
 

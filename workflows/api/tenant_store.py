@@ -21,7 +21,8 @@ def tenant_store(namespace: str, server: str, openbao_namespace: str | None = No
     certificate = "eso-tenant-client-tls"
     account = "eso-tenant-auth"
     common_name = f"{certificate}.{namespace}.svc"
-    if len(common_name) > 64:  # cert-manager refuses a longer one
+    if len(common_name) > 64:
+        # cert-manager rejects a common name of more than 64 characters.
         common_name = certificate
 
     def meta(name: str) -> dict[str, str]:

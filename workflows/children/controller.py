@@ -115,7 +115,8 @@ class RetryingControllerPolicy(ControllerPolicy):
 
     def failed_at(self, child: Child) -> datetime | None:
         if child.deleting:
-            return child.metadata.deletion_timestamp  # the topology operator reports no failed deletion
+            # The topology operator does not report failed deletions, so treat every unfinished deletion as failing.
+            return child.metadata.deletion_timestamp
         ready = find(child.status.conditions, "Ready")
         if ready is None or ready.status != "False":
             return None

@@ -38,7 +38,8 @@ def done(what: str, remark: str = "", writes: Sequence[Write] = ()) -> LockoutPr
 
 def pending(what: str, message: str, writes: Sequence[Write] = ()) -> LockoutProgress:
     """Reports that the access is not revoked yet, and what it waits for."""
-    sentence = f"{message.rstrip('.')}."  # the message may end with a quotation
+    # The message may end with a controller's error text, so make sure that it has exactly one final period.
+    sentence = f"{message.rstrip('.')}."
     return LockoutProgress((AccessEntry(order="", what=what, message=sentence),), tuple(writes))
 
 

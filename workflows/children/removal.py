@@ -72,13 +72,16 @@ def decide_removal(
         if child.deleting:
             writes += controller.while_deleting(child, sweep)
         elif child.metadata.name in needed:
-            continue  # the child that needs it is listed in `left` already
+            # Keep this child, because another deletion still needs it. `left` already reports that deletion.
+            continue
         elif (state := controller.may_delete(child, sweep)).ready:
             writes.append(_delete(child, marks))
         else:
-            # `leaving` has dependents first, so the children that this one needs are still to come, and are skipped.
+            # Keep the children that this one depends on. They come later in the loop, because `leaving` lists
+            # dependents first.
             needed |= controller.needs(child)
-            writes += [new for new in state.writes if new not in writes]  # children may wait for the same write
+            # Skip duplicates, because several children can request the same write.
+            writes += [new for new in state.writes if new not in writes]
             left.append(f"{mention(body)} to be deleted: {state.message}")
             continue
         left.append(f"{mention(body)} to be removed ({controller.describe(child)})")
@@ -93,19 +96,19 @@ def _children_to_remove(
     """Returns the children to remove, sorted by kind and name. That puts a child before its probes."""
     leaving = []
     for kind in kinds:
-        alike = [child for child in seen.children.values() if _is_swept_with(child, kind)]
+        alike = [child for child in seen.children.values() if _is_removed_with_kind(child, kind)]
         for child in sorted(alike, key=lambda child: child.metadata.name):
             if not marks.sweeps(child.kind, child.metadata) or keeps(child.metadata.name):
                 continue
             # A tenant's finalizer on the delivered Secret must not block the order's deletion. The credential no longer
             # works.
-            if child.deleting and _is_delivered(child, marks):
+            if child.deleting and _is_delivered_secret(child, marks):
                 continue
             leaving.append(child)
     return tuple(leaving)
 
 
-def _is_swept_with(child: Child, kind: Kind) -> bool:
+def _is_removed_with_kind(child: Child, kind: Kind) -> bool:
     """True if the child is removed together with the children of this kind."""
     serves = child.metadata.annotations.get(SWEPT_WITH)
     if serves is None or child.kind.group != kind.group:
@@ -114,15 +117,15 @@ def _is_swept_with(child: Child, kind: Kind) -> bool:
 
 
 def _controller_of(child: Child, controllers: Mapping[Kind, ControllerPolicy]) -> ControllerPolicy:
-    return next(controller for kind, controller in controllers.items() if _is_swept_with(child, kind))
+    return next(controller for kind, controller in controllers.items() if _is_removed_with_kind(child, kind))
 
 
-def _is_delivered(child: Child, marks: OwnershipMarks) -> bool:
+def _is_delivered_secret(child: Child, marks: OwnershipMarks) -> bool:
     return child.kind == SECRET and (SECRET, child.metadata.name) in marks.also
 
 
 def _delete(child: Child, marks: OwnershipMarks) -> Write:
     log = ""
-    if _is_delivered(child, marks) and child.metadata.finalizers:
+    if _is_delivered_secret(child, marks) and child.metadata.finalizers:
         log = f"deletion of the delivered Secret is blocked by {', '.join(child.metadata.finalizers)}"
     return write(WriteOperation.DELETE, reference_to(child), log=log)

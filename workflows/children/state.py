@@ -76,7 +76,7 @@ def undeclared(child: Child, wanted: Body) -> str:
     """Returns the first field that differs from the manifest, such as `spec.resource.name`. Empty if none does."""
     meta = child.metadata
     declared = dict(wanted["metadata"])
-    # Others may own the object as well, and an apply would leave their references there.
+    # Check only that our owner references are present, because an apply would not remove those of other owners.
     for owner in declared.pop("ownerReferences", None) or ():
         if not any(includes(live, owner) for live in meta.owner_references):
             return "metadata.ownerReferences"

@@ -5,7 +5,8 @@ An outage would therefore be followed by a wait of the same length. Any change o
 order writes an annotation on the child about once a minute, and at once on `resync`. That only brings forward an
 attempt that the controller would make anyway. The policy of each controller names the children that must not be woken.
 
-Each wake-up costs a reconciliation. After about four hours the order counts as forgotten, and `pace` slows it down.
+Each wake-up costs a reconciliation. After about four hours the order counts as forgotten, and
+`workflows.reconcile.poll_intervals` slows it down.
 """
 
 from __future__ import annotations
@@ -54,7 +55,8 @@ class RetryAttempts:
         """
         last = self.last(child, seen.now)
         if seen.resync_at is not None and (last is None or last < seen.resync_at):
-            return True  # a person has asked for a resync, and no attempt has followed yet
+            # A manual resync was requested after the last attempt, so retry without waiting for the backoff.
+            return True
         latest = max(filter(None, (last, failed_at)), default=None)
         return latest is None or seen.now - latest > PAUSE * (1 + share(child.metadata.uid))
 

@@ -42,7 +42,8 @@ def decide_plane(probing: AdminProbeInput, seen: Observed) -> Decision:
     if fault:
         return Decision(verdict=fault, writes=probe.remove_probes(children, seen))
 
-    # K-ORC gets a recorded login before any probe, and so during an outage too, because deletions need its Secrets.
+    # Write an already verified credential to K-ORC's Secrets without waiting for a probe. Deletions need those Secrets,
+    # so a Keystone outage must not block their repair.
     writes = probing.korcs_writes(seen) if probing.is_recorded(seen) else ()
     if writes:
         return while_probing(probing, seen, "Writing the Secrets that K-ORC uses to log in to Keystone.", *writes)
@@ -53,7 +54,7 @@ def decide_plane(probing: AdminProbeInput, seen: Observed) -> Decision:
 
     is_another = _is_another_keystone(probing, keystone_id, seen)
     is_accepted = probing.plane.metadata.annotations.get(ACCEPT) == keystone_id
-    # The children's resources are in the former Keystone, so a move needs a person's approval.
+    # Switching to a different Keystone requires manual approval, because the orders' resources are in the previous one.
     if is_another and probing.has_children and not is_accepted:
         message = _describe_another_keystone(probing, keystone_id, seen)
         return probe.until_next_probe(
@@ -61,8 +62,8 @@ def decide_plane(probing: AdminProbeInput, seen: Observed) -> Decision:
         )
 
     if is_another or not probing.is_recorded(seen):
-        writes = _forget_domain(probing, seen) if is_another else ()
-        recording = _recording(probing, keystone_id, seen)
+        writes = _delete_domain_import(probing, seen) if is_another else ()
+        recording = _record_verified_credential(probing, keystone_id, seen)
         return while_probing(probing, seen, "Recording the verified admin credential.", *writes, recording)
 
     return _decide_domain(probing, seen)
@@ -75,7 +76,8 @@ def decide_cleanup(probing: AdminProbeInput, seen: Observed) -> RemovalDecision:
 
     record = probing.record(seen)
     if record is None or seen.now - record.recorded_at < PATIENCE:
-        return RemovalDecision(writes=writes)  # a step of an order may still read the CA of the former login
+        # Keep the old Secrets for now, because a running activity may still read the previous CA certificate from one.
+        return RemovalDecision(writes=writes)
 
     prefix = manifests.probe_secret(children, "")["metadata"]["name"]
     in_use = {prefix + probing.digest, prefix + record.digest, *logins.secret_names(probing.plane)}
@@ -92,7 +94,8 @@ def decide_cleanup(probing: AdminProbeInput, seen: Observed) -> RemovalDecision:
 def _is_another_keystone(probing: AdminProbeInput, keystone_id: str, seen: Observed) -> bool:
     record = probing.record(seen)
     if record is None:
-        return probing.has_moved  # after an upgrade or a restore, only the URL can show it
+        # No Keystone ID is recorded after an upgrade or a restore, so fall back to comparing the URL.
+        return probing.has_moved
     return record.keystone_id != keystone_id
 
 
@@ -117,7 +120,7 @@ def _describe_another_keystone(probing: AdminProbeInput, keystone_id: str, seen:
     )
 
 
-def _recording(probing: AdminProbeInput, keystone_id: str, seen: Observed) -> Write:
+def _record_verified_credential(probing: AdminProbeInput, keystone_id: str, seen: Observed) -> Write:
     """Returns the write that records the probed login, which makes it take effect."""
     plane = probing.plane
     authority = SecretKeyRef()
@@ -146,7 +149,7 @@ def _recording(probing: AdminProbeInput, keystone_id: str, seen: Observed) -> Wr
 def _check_domain(probing: AdminProbeInput, seen: Observed) -> Verdict | None:
     """Refuses a change of `domainName`. The probe would miss it, because an application credential names no domain."""
     plane = probing.plane
-    former = _former_domain(probing, seen)
+    former = _domain_in_use(probing, seen)
     if not former or keystone_name_key(former) == keystone_name_key(plane.admin_domain):
         return None
     message = (
@@ -157,24 +160,26 @@ def _check_domain(probing: AdminProbeInput, seen: Observed) -> Verdict | None:
     return not_ready(_TYPE, reasons.DOMAIN_MISMATCH, message, REFRESH_SECONDS)
 
 
-def _former_domain(probing: AdminProbeInput, seen: Observed) -> str:
+def _domain_in_use(probing: AdminProbeInput, seen: Observed) -> str:
     """Returns the name of the admin domain that the plane has been using. Empty if the spec may still change it."""
     domain = seen.of(manifests.domain(probing.children))
     if domain is not None:
         if imported_name := domain.status.resource.get("name"):
             return str(imported_name)
         if korc.pending_external(domain):
-            return ""  # Keystone has no such domain, so the recorded name may be the typing error
+            # Keystone has no such domain. Allow the spec to change, because the recorded name may be a typo.
+            return ""
     record = probing.record(seen)
     if record is None or not probing.has_children:
         return ""
     return probed_login.as_probed(probing.plane, record).admin_domain
 
 
-def _forget_domain(probing: AdminProbeInput, seen: Observed) -> tuple[Write, ...]:
+def _delete_domain_import(probing: AdminProbeInput, seen: Observed) -> tuple[Write, ...]:
     """Deletes the import of the domain, which has the domain's id in the former Keystone."""
     if probing.has_children:
-        return ()  # K-ORC would not release the import while children refer to it
+        # Keep the Domain import, because K-ORC would block its deletion while other objects refer to it.
+        return ()
     return (write(WriteOperation.DELETE, manifests.domain(probing.children)),)
 
 
@@ -183,20 +188,22 @@ def _decide_domain(probing: AdminProbeInput, seen: Observed) -> Decision:
     children = probing.children
     body = manifests.domain(children)
     domain = seen.of(body)
-    if domain is None or children.marks.own(domain.metadata):  # one without the plane's labels is used as it is
+    # Create or update only our own Domain import. One that lacks the ControlPlane's labels is used unchanged.
+    if domain is None or children.marks.own(domain.metadata):
         state = decide_declared(body, children.marks, seen)
         if domain is None or not state.ready:
-            return _waiting(state.message, *state.writes)
+            return _wait_for_korc(state.message, *state.writes)
     if korc.pending_external(domain):
         message = f"Keystone has no domain {probing.plane.admin_domain!r}; see spec.korc.adminCredential.domainName."
-        return _waiting(message, linger=False)
-    if korc.vanished(domain) and children.marks.own(domain.metadata):  # a gateway may have sent the 404
+        return _wait_for_korc(message, linger=False)
+    if korc.vanished(domain) and children.marks.own(domain.metadata):
+        # Make K-ORC retry, because the 404 may have come from a gateway instead of Keystone.
         retry = retry_latched(domain, seen)
-        return _waiting(retry.message, *retry.writes)
+        return _wait_for_korc(retry.message, *retry.writes)
     if not korc.up_to_date(domain):
-        return _waiting(f"{mention(body)} is not Available yet. {korc.quoted(domain)}")
+        return _wait_for_korc(f"{mention(body)} is not Available yet. {korc.quoted(domain)}")
     return Decision(verdict=working(probing, seen, until=seen.now + INTERVAL))
 
 
-def _waiting(message: str, *writes: Write, linger: bool = True) -> Decision:
+def _wait_for_korc(message: str, *writes: Write, linger: bool = True) -> Decision:
     return Decision(verdict=not_ready(_TYPE, reasons.WAITING_FOR_KORC, message), writes=writes, linger=linger)

@@ -28,7 +28,7 @@ It renews every two seconds, and the margin allows for clock skew.
 
 
 def is_servable(plane: Body) -> bool:
-    if _is_cobaltcores(plane):
+    if _is_managed_by_cobaltcore(plane):
         return False
     spec = plane.get("spec") or {}
     return _is_external(spec) or has_only_infrastructure(spec)
@@ -48,8 +48,10 @@ def duplicate(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None
 
     Two External ControlPlanes in one namespace would overwrite each other's Secret for K-ORC.
     """
-    rivals = [other for other in neighbours if _is_external(other.get("spec") or {}) or _is_cobaltcores(other)]
-    first = _name_of_first(rivals)
+    rivals = [
+        other for other in neighbours if _is_external(other.get("spec") or {}) or _is_managed_by_cobaltcore(other)
+    ]
+    first = _name_with_precedence(rivals)
     if first in ("", plane.metadata.name):
         return None
     message = (
@@ -64,7 +66,9 @@ def duplicate_database(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdi
 
     OpenBao has only one database connection for each namespace.
     """
-    first = _name_of_first([other for other in neighbours if ControlPlane.model_validate(other).issues_credentials])
+    first = _name_with_precedence(
+        [other for other in neighbours if ControlPlane.model_validate(other).issues_credentials]
+    )
     if first in ("", plane.metadata.name):
         return None
     message = (
@@ -96,16 +100,16 @@ def _is_external(spec: Spec) -> bool:
     return bool(keystone.get("mode") == "External")
 
 
-def _name_of_first(planes: Sequence[Body]) -> str:
+def _name_with_precedence(planes: Sequence[Body]) -> str:
     if not planes:
         return ""
-    return str(min(planes, key=_rank)["metadata"]["name"])
+    return str(min(planes, key=_precedence_key)["metadata"]["name"])
 
 
-def _is_cobaltcores(plane: Body) -> bool:
+def _is_managed_by_cobaltcore(plane: Body) -> bool:
     return REFERENCE_FINALIZER in (plane["metadata"].get("finalizers") or ())
 
 
-def _rank(plane: Body) -> tuple[bool, str, str]:
+def _precedence_key(plane: Body) -> tuple[bool, str, str]:
     """Sorts CobaltCore's ControlPlanes first, and then the oldest."""
-    return not _is_cobaltcores(plane), plane["metadata"]["creationTimestamp"], plane["metadata"]["name"]
+    return not _is_managed_by_cobaltcore(plane), plane["metadata"]["creationTimestamp"], plane["metadata"]["name"]

@@ -91,7 +91,7 @@ def check_source(plane: ControlPlane, source: LoginSource, bundle: str) -> Verdi
     korcs_name = plane.managed_cred_ref["secretName"]
 
     if source.is_korcs:
-        if fault := _disagreement(plane, source.text):
+        if fault := _describe_spec_mismatch(plane, source.text):
             secret = f"Secret {plane.namespace}/{korcs_name}"
             return _login_error(
                 f"{secret} lacks the ControlPlane's labels, so the operator treats it as manually managed and does not"
@@ -103,7 +103,7 @@ def check_source(plane: ControlPlane, source: LoginSource, bundle: str) -> Verdi
             f" refers to it. To create it from the admin's clouds.yaml, run {plane_update(plane.key, '--credential')}."
         )
     elif has_whole_file(plane):
-        fault = _disagreement(plane, source.text) or _other_interface(plane, source.text)
+        fault = _describe_spec_mismatch(plane, source.text) or _describe_interface_mismatch(plane, source.text)
         if fault:
             return _login_error(f"Secret {plane.namespace}/{name} does not match the ControlPlane. Its {fault}.")
 
@@ -116,7 +116,7 @@ def check_source(plane: ControlPlane, source: LoginSource, bundle: str) -> Verdi
 def values_of(plane: ControlPlane, source: LoginSource, bundle: str) -> LoginValues:
     """Builds the login from a source that `check_source` has accepted. `bundle` is the CA that the plane names."""
     is_document = source.is_korcs or has_whole_file(plane)
-    document = source.text if is_document else _rendered(plane, source.text)
+    document = source.text if is_document else _render_clouds_yaml(plane, source.text)
     tenants_authority = bundle or source.authority
     korcs_authority = source.authority if source.is_korcs else tenants_authority
 
@@ -124,23 +124,23 @@ def values_of(plane: ControlPlane, source: LoginSource, bundle: str) -> LoginVal
     parts = (source.uid, document, korcs_authority, tenants_authority, clouds.Cloud.of(plane), names)
     digest = fingerprint(repr(parts).encode())[:16]
 
-    cloud = _cloud(plane, document)
+    cloud = _parse_cloud_entry(plane, document)
     return LoginValues(
         digest=digest,
-        has_password="password" in _mapping(cloud, "auth"),
-        for_korc=_values(document, korcs_authority),
-        for_probe=_values(_as_tenants_see_it(plane, cloud, digest, tenants_authority), tenants_authority),
+        has_password="password" in _mapping_at(cloud, "auth"),
+        for_korc=_secret_values(document, korcs_authority),
+        for_probe=_secret_values(_probe_clouds_yaml(plane, cloud, digest, tenants_authority), tenants_authority),
     )
 
 
 def lacks_plane_url(plane: ControlPlane, document: str) -> bool:
     """True if this `clouds.yaml` has clouds, and none of them has the Keystone URL of the plane's spec."""
     try:
-        entries = _mapping(yaml.safe_load(document), "clouds").values()
+        entries = _mapping_at(yaml.safe_load(document), "clouds").values()
     except (yaml.YAMLError, ValueError, RecursionError):
         return False
-    urls = {_unversioned(_text(_mapping(entry, "auth").get("auth_url"))) for entry in entries}
-    return bool(urls) and _unversioned(plane.auth_url) not in urls
+    urls = {_without_api_version(_scalar_text(_mapping_at(entry, "auth").get("auth_url"))) for entry in entries}
+    return bool(urls) and _without_api_version(plane.auth_url) not in urls
 
 
 def check_korcs_secrets(children: Manifests, content: Mapping[str, str], seen: Observed) -> Verdict | None:
@@ -175,20 +175,23 @@ def secret_writes(
     return tuple(writes)
 
 
-def _rendered(plane: ControlPlane, password: str) -> str:
-    password = password.rstrip("\r\n")  # a line end comes from the file that it was read from
+def _render_clouds_yaml(plane: ControlPlane, password: str) -> str:
+    # Strip the trailing newline that a Secret gets when it is created from a file.
+    password = password.rstrip("\r\n")
     cloud = clouds.Cloud.of(plane)
     login = clouds.password_login(cloud, plane.admin_user, plane.admin_domain, password, plane.admin_project)
     return login[clouds.DOCUMENT]
 
 
-def _as_tenants_see_it(plane: ControlPlane, cloud: Mapping[str, Any], digest: str, authority: str) -> str:
+def _probe_clouds_yaml(plane: ControlPlane, cloud: Mapping[str, Any], digest: str, authority: str) -> str:
     """Returns the `clouds.yaml` for the probe: the admin's login with the URL and interface that tenants receive."""
     entry = {**cloud, "endpoint_type": plane.endpoint_type}
-    entry["auth"] = {**_mapping(cloud, "auth"), "auth_url": plane.auth_url}
+    entry["auth"] = {**_mapping_at(cloud, "auth"), "auth_url": plane.auth_url}
     if authority:
-        entry.pop("verify", None)  # or the CA would not be tried
-    # K-ORC caches a client by the cloud's fields, without the CA. A field that it ignores gets the probe a new client.
+        # Remove any `verify: false`, because the probe would then not test the CA certificate.
+        entry.pop("verify", None)
+    # K-ORC's cache key for clients omits the CA. Put the digest in a field that K-ORC otherwise ignores, so that the
+    # probe gets a new client.
     entry["profile"] = f"c5c3-{digest}"
     return yaml.dump({"clouds": {plane.cloud_name: entry}}, Dumper=_QuotingDumper, sort_keys=False)
 
@@ -197,11 +200,11 @@ class _QuotingDumper(yaml.SafeDumper):
     """Quotes every text, because K-ORC's parser takes a plain `1e3` for a number and `y` for a boolean."""
 
 
-def _quoted(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
+def _represent_quoted_string(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style='"')
 
 
-_QuotingDumper.add_representer(str, _quoted)
+_QuotingDumper.add_representer(str, _represent_quoted_string)
 
 
 def _describe_foreign(children: Manifests, secret: Body) -> str:
@@ -229,31 +232,32 @@ def _describe_deleting(secret: Body) -> str:
     )
 
 
-def _cloud(plane: ControlPlane, document: str) -> dict[str, Any]:
-    return _mapping(yaml.safe_load(document), "clouds", plane.cloud_name)
+def _parse_cloud_entry(plane: ControlPlane, document: str) -> dict[str, Any]:
+    return _mapping_at(yaml.safe_load(document), "clouds", plane.cloud_name)
 
 
-def _disagreement(plane: ControlPlane, document: str) -> str:
+def _describe_spec_mismatch(plane: ControlPlane, document: str) -> str:
     """Compares a person's `clouds.yaml` with the spec. Returns the first fault as the end of a sentence, if any."""
     try:
-        cloud = _cloud(plane, document)
+        cloud = _parse_cloud_entry(plane, document)
     except (yaml.YAMLError, ValueError, RecursionError):
-        return "clouds.yaml is not valid YAML"  # the parser's error could quote a secret
+        # Leave out the parser's error, because it could quote a password.
+        return "clouds.yaml is not valid YAML"
     if not cloud:
         return (
             f"clouds.yaml is missing or has no cloud {plane.cloud_name!r}, which"
             " spec.korc.adminCredential.cloudCredentialsRef.cloudName specifies"
         )
-    auth = _mapping(cloud, "auth")
-    if _unversioned(_text(auth.get("auth_url"))) != _unversioned(plane.auth_url):
+    auth = _mapping_at(cloud, "auth")
+    if _without_api_version(_scalar_text(auth.get("auth_url"))) != _without_api_version(plane.auth_url):
         return (
             f"auth_url differs from spec.services.keystone.external.authURL, {plane.auth_url}, which tenants receive."
             f" To set the same URL in both, run {plane_update(plane.key, '--auth-url URL')}"
         )
-    region = _text(cloud.get("region_name"))
+    region = _scalar_text(cloud.get("region_name"))
     if region != plane.region:
         return f"region_name is {region!r}, but tenants would receive spec.region, {plane.region!r}"
-    user = _text(auth.get("username"))
+    user = _scalar_text(auth.get("username"))
     if user and keystone_name_key(user) != keystone_name_key(plane.admin_user):
         return (
             f"username is {user!r}. Set spec.korc.adminCredential.userName to that name, so that no order can take"
@@ -262,10 +266,10 @@ def _disagreement(plane: ControlPlane, document: str) -> str:
     return ""
 
 
-def _other_interface(plane: ControlPlane, document: str) -> str:
+def _describe_interface_mismatch(plane: ControlPlane, document: str) -> str:
     """Returns the end of an error message if the interface in this `clouds.yaml` is not the spec's. Else empty."""
     # K-ORC reads `endpoint_type`, and ignores `interface`.
-    interface = _text(_cloud(plane, document).get("endpoint_type")).removesuffix("URL") or "public"
+    interface = _scalar_text(_parse_cloud_entry(plane, document).get("endpoint_type")).removesuffix("URL") or "public"
     if interface == plane.endpoint_type:
         return ""
     return (
@@ -274,22 +278,22 @@ def _other_interface(plane: ControlPlane, document: str) -> str:
     )
 
 
-def _mapping(value: Any, *path: str) -> dict[str, Any]:
+def _mapping_at(value: Any, *path: str) -> dict[str, Any]:
     """Returns the mapping at this path of keys in parsed YAML, or an empty one if anything else is there."""
     for key in path:
         value = value.get(key) if isinstance(value, dict) else None
     return value if isinstance(value, dict) else {}
 
 
-def _text(value: Any) -> str:
+def _scalar_text(value: Any) -> str:
     return str(value) if isinstance(value, str | int) else ""
 
 
-def _unversioned(url: str) -> str:
+def _without_api_version(url: str) -> str:
     return url.rstrip("/").removesuffix("/v3")
 
 
-def _values(document: str, authority: str) -> dict[str, str]:
+def _secret_values(document: str, authority: str) -> dict[str, str]:
     values = {clouds.DOCUMENT: document}
     if authority:
         values[clouds.CACERT] = authority

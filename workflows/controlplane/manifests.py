@@ -107,7 +107,8 @@ def refusal_record(children: Manifests, digest: str = "", message: str = "") -> 
 def stores(plane: ControlPlane, marks: OwnershipMarks, openbao_url: str) -> list[dict[str, Any]]:
     """Returns the objects of a secret store for the plane's namespace and for each that may register services."""
     if not openbao_url or plane.spec.secret_store_ref.name:
-        return []  # the platform team provides the store
+        # Create no stores, because the platform team provides its own.
+        return []
     namespaces = dict.fromkeys((plane.namespace, *plane.spec.korc.service_registrations.allowed_namespaces))
     bodies = []
     for namespace in namespaces:

@@ -47,7 +47,7 @@ def decide_pending(probing: AdminProbeInput, seen: Observed) -> Decision:
     """Returns the condition and the next writes while no import has found an id."""
     children = probing.children
     if is_refused(probing, seen):
-        return Decision(verdict=_refused(probing), writes=remove_probes(children, seen))
+        return Decision(verdict=_rejected_password_verdict(probing), writes=remove_probes(children, seen))
     if waiting := _write_probes_secret(probing, seen):
         return waiting
 
@@ -64,7 +64,7 @@ def decide_pending(probing: AdminProbeInput, seen: Observed) -> Decision:
         f"{probing.plane.auth_url} reports that the admin role does not exist. The response may come from a gateway"
         " that has no route to Keystone."
     )
-    return _failing(probing, by_name, seen, korc.ENDPOINT_UNREACHABLE, message)
+    return _report_failed_probe(probing, by_name, seen, korc.ENDPOINT_UNREACHABLE, message)
 
 
 def until_next_probe(probing: AdminProbeInput, probe: Body, seen: Observed, reason: str, message: str) -> Decision:
@@ -72,18 +72,19 @@ def until_next_probe(probing: AdminProbeInput, probe: Body, seen: Observed, reas
 
     New probes are quicker than K-ORC's own retries, whose pauses grow to 1,000 seconds.
     """
-    end = _end_of_patience(probe, seen)
+    end = _probe_deadline(probe, seen)
     until = max(end, seen.now + timedelta(seconds=WAIT_SECONDS))
     verdict = Verdict(type=_TYPE, status=False, reason=reason, message=message, until=until)
 
-    # The result is reported first. Otherwise the former condition would stand for the next probe too.
+    # Delete the probes only after the status reports this failure. Otherwise, the outdated condition would remain in
+    # place during the next probe.
     is_reported = probing.before is not None and probing.before.reason == reason
     if is_reported and seen.now >= end:
         return Decision(verdict=verdict, writes=remove_probes(probing.children, seen))
     return Decision(verdict=verdict)
 
 
-def _end_of_patience(body: Body, seen: Observed) -> datetime:
+def _probe_deadline(body: Body, seen: Observed) -> datetime:
     probe = seen.of(body)
     created_at = probe.metadata.creation_timestamp if probe else None
     return (created_at or seen.now) + PATIENCE
@@ -107,7 +108,8 @@ def _write_probes_secret(probing: AdminProbeInput, seen: Observed) -> Decision |
     if live is not None and obstacle is not None:
         if not children.marks.own(live.metadata):
             return while_probing(probing, seen, obstacle.message)
-        # The Secret is being deleted. The probes go too, because K-ORC holds the Secret for them.
+        # The Secret is being deleted. Delete the probes too, because K-ORC keeps a finalizer on the Secret while they
+        # use it.
         return while_probing(probing, seen, obstacle.message, *remove_probes(children, seen), *discard(live, seen))
     if writes := logins.secret_writes(children, (body,), probing.for_probe, seen):
         return while_probing(probing, seen, f"Writing {mention(body)}.", *writes)
@@ -130,25 +132,25 @@ def _wait_for_import(probing: AdminProbeInput, body: Body, seen: Observed) -> De
     if korc.login_refused(probe) and probing.has_password:
         refusal = manifests.refusal_record(children, probing.digest, report)
         recording = write(WriteOperation.APPLY, refusal, log="Keystone rejected the admin credential")
-        return Decision(verdict=_refused(probing), writes=(recording,))
+        return Decision(verdict=_rejected_password_verdict(probing), writes=(recording,))
     if korc.is_retrying(probe):
-        return _failing(probing, body, seen, *_cause(probing, probe))
+        return _report_failed_probe(probing, body, seen, *_classify_probe_error(probing, probe))
     if korc.read_probe(probe) is korc.ImportResult.PENDING:
         return while_probing(probing, seen, f"{mention(body)} is verifying the admin credential: {report}")
     return None
 
 
-def _failing(probing: AdminProbeInput, body: Body, seen: Observed, reason: str, message: str) -> Decision:
+def _report_failed_probe(probing: AdminProbeInput, body: Body, seen: Observed, reason: str, message: str) -> Decision:
     """Reports a failed probe as False, but only after a minute if the condition is True now.
 
     The delay bridges a short outage, because a False condition stops all orders of the plane.
     """
-    if last_success_holds(probing, seen) and seen.now < _end_of_patience(body, seen):
+    if last_success_holds(probing, seen) and seen.now < _probe_deadline(body, seen):
         return Decision(verdict=working(probing, seen, requeue_after=WAIT_SECONDS))
     return until_next_probe(probing, body, seen, reason, message)
 
 
-def _cause(probing: AdminProbeInput, probe: Child) -> tuple[str, str]:
+def _classify_probe_error(probing: AdminProbeInput, probe: Child) -> tuple[str, str]:
     """Returns reason and message for a probe that has failed, and that K-ORC tries again."""
     plane = probing.plane
     report = korc.latest_message(probe)
@@ -170,12 +172,13 @@ def _cause(probing: AdminProbeInput, probe: Child) -> tuple[str, str]:
         causes = "The application credential was deleted, or a gateway has no route to Keystone"
         return korc.ENDPOINT_UNREACHABLE, f"{plane.auth_url} returned 404. {causes}. K-ORC: {report}"
     if status is not None:
-        # Also a 401 to a token that Keystone has just issued, as from a node with other Fernet keys.
+        # Treat any other HTTP error as an endpoint problem. That includes a 401 for a newly issued token, which a
+        # Keystone node with different Fernet keys can return.
         return korc.ENDPOINT_UNREACHABLE, f"{plane.auth_url}: {report}"
     return korc.classify_wait(plane, [probe]) or (reasons.WAITING_FOR_KORC, f"{plane.auth_url}: {report}")
 
 
-def _refused(probing: AdminProbeInput) -> Verdict:
+def _rejected_password_verdict(probing: AdminProbeInput) -> Verdict:
     plane = probing.plane
     message = (
         f"Keystone rejected the password of {plane.admin_user!r}. The operator does not retry, because that could lock"

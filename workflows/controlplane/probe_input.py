@@ -76,10 +76,12 @@ def last_success_holds(probing: AdminProbeInput, seen: Observed) -> bool:
     if probing.before is None or probing.before.status != "True":
         return False
     if probing.record(seen) is None:
-        # An earlier release has probed the spec of that time, and orders receive the present one.
+        # Earlier releases did not record the verified credential. Trust their result only if the spec and K-ORC's
+        # Secrets are unchanged.
         return probed_login.is_true_for_spec(probing.plane) and not probing.korcs_writes(seen)
     if probing.is_korcs:
-        return probing.is_recorded(seen)  # after an edit, K-ORC no longer has the probed login
+        # K-ORC reads this Secret directly, so any edit to it invalidates the last successful probe.
+        return probing.is_recorded(seen)
     return True
 
 
@@ -92,14 +94,14 @@ def while_probing(probing: AdminProbeInput, seen: Observed, message: str, *write
     before = probing.before
     if last_success_holds(probing, seen):
         verdict = working(probing, seen, requeue_after=WAIT_SECONDS)
-    elif before is not None and before.reason in _UNTIL_NEXT_RESULT and not _is_lifted_refusal(probing, before):
+    elif before is not None and before.reason in _UNTIL_NEXT_RESULT and not _is_outdated_rejection(probing, before):
         verdict = not_ready(_TYPE, before.reason, before.message)
     else:
         verdict = not_ready(_TYPE, reasons.WAITING_FOR_KORC, message)
     return Decision(verdict=verdict, writes=writes, linger=True)
 
 
-def _is_lifted_refusal(probing: AdminProbeInput, before: Condition) -> bool:
+def _is_outdated_rejection(probing: AdminProbeInput, before: Condition) -> bool:
     """True if the condition `before` reports a refused password, which the current probe makes outdated.
 
     A refused password is probed again only after the login has changed, or after a `resync`.

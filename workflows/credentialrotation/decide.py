@@ -37,57 +37,59 @@ def decide(
     if spec.bootstrap:
         if target.missing:
             return RotationDecision(false_verdict(reasons.WAITING_FOR_BOOTSTRAP, target.missing.message))
-        return _done(reasons.BOOTSTRAPPED, f"{target.title} exists.")
+        return _report_done(reasons.BOOTSTRAPPED, f"{target.title} exists.")
     if spec.re_mint and status.last_triggered_generation == generation:
-        return _after_request(status, target)
+        return _decide_started_rotation(status, target)
     if target.missing:
         return RotationDecision(target.missing)
     if not spec.re_mint:
-        return _done(reasons.NOT_NEEDED, f"{target.title} was not rotated because reMint is not set.")
+        return _report_done(reasons.NOT_NEEDED, f"{target.title} was not rotated because reMint is not set.")
     if obstacle := target.paused or target.blocker:
         return RotationDecision(obstacle)
-    return _waiting(target, target.current, request=True)
+    return _report_in_progress(target, target.current, request=True)
 
 
-def _after_request(status: CredentialRotationStatus, target: RotationTarget) -> RotationDecision:
+def _decide_started_rotation(status: CredentialRotationStatus, target: RotationTarget) -> RotationDecision:
     """Decides on a `reMint` that has begun: it is finished, is blocked, or still waits for the new credential.
 
     It has begun if the status records the present `metadata.generation` as the last one that was triggered.
     """
-    if not status.replaces:  # it is over
+    if not status.replaces:
+        # No credential is waiting to be replaced, so the requested rotation has finished.
         ready = find(status.conditions, reasons.READY)
         if ready is not None and ready.reason == reasons.TRIGGERED:
-            return _replaced(target)
-        return _done(
+            return _report_replaced(target)
+        return _report_done(
             reasons.NOT_NEEDED,
             "The rotation requested by reMint is complete. Any edit of the spec requests another rotation.",
         )
     if target.works and target.current not in ("", status.replaces):
-        return _replaced(target)
+        return _report_replaced(target)
     if target.paused:
         return RotationDecision(target.paused, status.replaces)
 
     old_is_in_use = target.current == status.replaces and not target.missing
     if old_is_in_use and target.blocker:
         return RotationDecision(target.blocker, status.replaces)
-    # The step may have been killed between the status and the request. So the request is repeated until it shows.
+    # Repeat the rotation request until it has an effect, because the activity may have crashed after writing the status
+    # but before sending the request.
     had_effect = target.state != status.target_state
-    return _waiting(target, status.replaces, request=old_is_in_use and not had_effect)
+    return _report_in_progress(target, status.replaces, request=old_is_in_use and not had_effect)
 
 
-def _waiting(target: RotationTarget, replaces: str, *, request: bool) -> RotationDecision:
+def _report_in_progress(target: RotationTarget, replaces: str, *, request: bool) -> RotationDecision:
     message = f"{target.title} is being replaced. {target.cause}".strip()
     return RotationDecision(false_verdict(reasons.WAITING, message), replaces, request)
 
 
-def _replaced(target: RotationTarget) -> RotationDecision:
+def _report_replaced(target: RotationTarget) -> RotationDecision:
     message = (
         f"{target.title} has been replaced. This CredentialRotation has no further effect until its spec is edited."
         " Recreating it triggers another rotation, so if a GitOps tool manages it, remove it from Git before you"
         " delete it."
     )
-    return _done(reasons.TRIGGERED, message)
+    return _report_done(reasons.TRIGGERED, message)
 
 
-def _done(reason: str, message: str) -> RotationDecision:
+def _report_done(reason: str, message: str) -> RotationDecision:
     return RotationDecision(Verdict(type=reasons.READY, status=True, reason=reason, message=message))

@@ -18,7 +18,8 @@ KIND = OrderKind(
     spec=CredentialRotationSpec,
     reasons=reasons,
     plane=None,
-    # The service's status ends the wait. After an outage the next poll could be minutes away.
+    # Reconcile as soon as the KeystoneService's status changes, because the next poll could be minutes away after an
+    # outage.
     references=(Reference(CREDENTIAL_ROTATION, ("keystoneService",), KEYSTONE_SERVICE, hold="", noun="their service"),),
     steps=(ROTATE,),
     removal=None,

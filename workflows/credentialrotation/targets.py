@@ -102,7 +102,7 @@ def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -
         current=live.metadata.uid,
         works=korc.available(live) and not live.deleting,
         blocker=blocker,
-        paused=_paused(f"ControlPlane {plane.key}") if plane.paused else None,
+        paused=_paused_verdict(f"ControlPlane {plane.key}") if plane.paused else None,
         cause="CobaltCore's operator performs the rotation, so it must be running.",
     )
 
@@ -161,13 +161,13 @@ def delivers_password(service: Body) -> bool:
 
 def _account_paused(service: Body, key: str, plane: ControlPlane) -> Verdict | None:
     if is_paused(service["metadata"].get("annotations")):
-        return _paused(f"KeystoneService {key}")
+        return _paused_verdict(f"KeystoneService {key}")
     if plane.paused:
-        return _paused(f"ControlPlane {plane.key}")
+        return _paused_verdict(f"ControlPlane {plane.key}")
     return None
 
 
-def _paused(owner: str) -> Verdict:
+def _paused_verdict(owner: str) -> Verdict:
     return false_verdict(
         reasons.PAUSED, f"The rotation is paused until the annotation {PAUSED} is removed from {owner}."
     )

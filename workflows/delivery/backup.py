@@ -113,13 +113,13 @@ def decide_delivery(delivery: Delivery, seen: Observed) -> Decision:
     if decision := _check_source(delivery, seen):
         return decision
     if unsynced := _check_backup(delivery, seen):
-        return _before_backup(delivery, unsynced, seen)
+        return _decide_without_backup(delivery, unsynced, seen)
     if decision := _check_secret(delivery, seen):
         return decision
     if _is_backup_pending(delivery, seen):
         removal = patch(delivery.source, {"metadata": {"annotations": {pending_backup.ANNOTATION: None}}})
-        return replace(_delivered(delivery), writes=(removal,))
-    return _delivered(delivery)
+        return replace(_report_delivered(delivery), writes=(removal,))
+    return _report_delivered(delivery)
 
 
 def lacks_only_backup(condition: Condition) -> bool:
@@ -127,10 +127,11 @@ def lacks_only_backup(condition: Condition) -> bool:
     return condition.reason == BACKUP_NOT_SYNCED and pending_backup.REMARK in condition.message
 
 
-def _before_backup(delivery: Delivery, unsynced: Decision, seen: Observed) -> Decision:
+def _decide_without_backup(delivery: Delivery, unsynced: Decision, seen: Observed) -> Decision:
     """Decides while OpenBao lacks the current credential. `unsynced` is the decision on the PushSecret."""
     if not delivery.inputs.order.status.get("secretName"):
-        return unsynced  # a first delivery always waits
+        # Nothing has been delivered yet, and the first credential always waits for its backup.
+        return unsynced
     if not _is_backup_pending(delivery, seen):
         if delivery.deadline is None or seen.now < delivery.deadline:
             return replace(unsynced, verdict=unsynced.verdict.model_copy(update={"until": delivery.deadline}))
@@ -139,7 +140,7 @@ def _before_backup(delivery: Delivery, unsynced: Decision, seen: Observed) -> De
         return decision
     message = f"{mention(delivery.delivered)} {pending_backup.REMARK} {unsynced.verdict.message}"
     verdict = unsynced.verdict.model_copy(update={"message": message})
-    return replace(unsynced, verdict=verdict, fields=_delivered(delivery).fields)
+    return replace(unsynced, verdict=verdict, fields=_report_delivered(delivery).fields)
 
 
 def _is_backup_pending(delivery: Delivery, seen: Observed) -> bool:
@@ -153,7 +154,7 @@ def _check_source(delivery: Delivery, seen: Observed) -> Decision | None:
     if not state.ready or state.child is None:
         return _not_ready(state)
     if not includes(state.child.data, delivery.content):
-        return _unsynced(
+        return _report_backup_not_synced(
             f"{mention(delivery.source)} is out of date and is being updated.",
             write(WriteOperation.APPLY, delivery.source),
         )
@@ -168,29 +169,31 @@ def _check_backup(delivery: Delivery, seen: Observed) -> Decision | None:
     live = seen.of(delivery.push())
     digest = delivery.content[delivery.layout.digest_key]
     stem = f"c5c3.io/{delivery.inputs.ref.kind.lower()}-push"
-    synced_before = _synced_before(live, stem, digest)
+    synced_before = _previously_synced_version(live, stem, digest)
     push = delivery.push({f"{stem}-hash": digest, f"{stem}-synced-before": synced_before})
     state = decide_declared(push, delivery.children.marks, seen)
     if not state.ready or live is None:
         return _not_ready(state)
 
     message = f"{mention(push)} has not pushed the current credential to OpenBao yet{ready_detail(live)}"
-    if source_deleted(live):  # this PushSecret never pushes again, so a new one replaces it
-        return _unsynced(message, write(WriteOperation.DELETE, push, exact=True))
+    if source_deleted(live):
+        # External Secrets has stopped syncing this PushSecret permanently. Delete it so that it is recreated.
+        return _report_backup_not_synced(message, write(WriteOperation.DELETE, push, exact=True))
     has_synced_since = live.status.synced_resource_version not in ("", synced_before)
     if has_synced_since and is_true(live.status.conditions, "Ready"):
         return None
-    return _unsynced(message)
+    return _report_backup_not_synced(message)
 
 
-def _synced_before(push: Child | None, stem: str, digest: str) -> str:
+def _previously_synced_version(push: Child | None, stem: str, digest: str) -> str:
     """Returns the version that the PushSecret had synced before it got the credential with this digest."""
     if push is None:
         return ""
     annotations = push.metadata.annotations
     if annotations.get(f"{stem}-hash") == digest:
         return annotations.get(f"{stem}-synced-before", "")
-    return push.status.synced_resource_version  # the credential is new, so all that was synced so far is older
+    # The credential has just changed, so the version that is synced now still refers to an older credential.
+    return push.status.synced_resource_version
 
 
 def _check_secret(delivery: Delivery, seen: Observed) -> Decision | None:
@@ -204,7 +207,7 @@ def _check_secret(delivery: Delivery, seen: Observed) -> Decision | None:
     return decide_secret(wanted, seen.of(wanted.body), waiting=delivery.layout.waiting)
 
 
-def _delivered(delivery: Delivery) -> Decision:
+def _report_delivered(delivery: Delivery) -> Decision:
     body = delivery.delivered
     keys = list(delivery.wanted)
     message = f"{mention(body)} on {delivery.inputs.ref.location} contains {', '.join(keys)}."
@@ -217,8 +220,8 @@ def _delivered(delivery: Delivery) -> Decision:
 def _not_ready(state: ChildState) -> Decision:
     if state.phase is Phase.REFUSED:
         return Decision(verdict=not_ready(DELIVERY_READY, DELIVERY_ERROR, state.message))
-    return _unsynced(state.message, *state.writes)
+    return _report_backup_not_synced(state.message, *state.writes)
 
 
-def _unsynced(message: str, *writes: Write) -> Decision:
+def _report_backup_not_synced(message: str, *writes: Write) -> Decision:
     return Decision(verdict=not_ready(DELIVERY_READY, BACKUP_NOT_SYNCED, message), writes=writes, linger=True)

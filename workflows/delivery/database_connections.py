@@ -114,7 +114,8 @@ class DatabaseTenant:
         return {
             "plugin_name": "mysql-database-plugin",
             "connection_url": f"{{{{username}}}}:{{{{password}}}}@tcp({address})/?{urlencode(parameters)}",
-            "max_idle_connections": -1,  # an open session would stay on the former primary after a switchover
+            # Keep no idle connections, because they would stay on the old primary after a switchover.
+            "max_idle_connections": -1,
             "tls_ca": encryption.authority if encryption else "",
             "tls_server_name": encryption.server if encryption else "",
             "username": "root",
@@ -162,12 +163,12 @@ def tenant_of(
         keystone_namespace=namespace,
         address=address or str(service),
         schema=database.database or "keystone",
-        encryption=_encryption(database.tls, ca_secret, namespace, service.host),
-        servers=_servers(name, namespace, mariadb_spec, server_addresses),
+        encryption=_tls_settings(database.tls, ca_secret, namespace, service.host),
+        servers=_server_addresses(name, namespace, mariadb_spec, server_addresses),
     )
 
 
-def _encryption(
+def _tls_settings(
     tls: DatabaseTls, ca_secret: Mapping[str, Any] | None, namespace: str, server: str
 ) -> Encryption | None:
     """Returns the encryption that the plane's services use for the database."""
@@ -190,7 +191,9 @@ def _encryption(
     return Encryption(base64.b64decode(data["ca.crt"]).decode(), server)
 
 
-def _servers(name: str, namespace: str, spec: Mapping[str, Any], addresses: Sequence[str]) -> tuple[ServerAddress, ...]:
+def _server_addresses(
+    name: str, namespace: str, spec: Mapping[str, Any], addresses: Sequence[str]
+) -> tuple[ServerAddress, ...]:
     """The servers of the MariaDB with this spec. `addresses` replace the names of its pods."""
     hosts = [server.host(namespace) for server in mariadb.servers_of(name, spec)]
     if not addresses:
@@ -201,7 +204,7 @@ def _servers(name: str, namespace: str, spec: Mapping[str, Any], addresses: Sequ
     for address in addresses:
         if Address.parse(address) is None:
             raise InvalidSetup(f"--server-address {address!r} is not HOST:PORT; repeat the option for each server")
-    # With one address twice, a server would confirm in the place of another.
+    # Reject duplicate addresses, because one server would then confirm revocations on behalf of another.
     if not len(hosts) == len(addresses) == len(set(addresses)):
         raise InvalidSetup(
             f"MariaDB {namespace}/{name} has {len(hosts)} servers: specify --server-address {len(hosts)} times, with"

@@ -70,7 +70,8 @@ def statement_role(keystone_namespace: str, *statements: str) -> Role:
     return {
         "db_name": connection(keystone_namespace),
         "creation_statements": list(statements),
-        "revocation_statements": ["DO 0"],  # it creates no user, and OpenBao's default statements would fail
+        # This role creates no user, so OpenBao's default revocation statements would fail.
+        "revocation_statements": ["DO 0"],
         "default_ttl": _MINUTE,
         "max_ttl": _MINUTE,
     }

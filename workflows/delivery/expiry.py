@@ -58,7 +58,8 @@ def expiry_of(kind: OrderKind, spec: Spec, status: Mapping[str, Any], *, deleted
 
     warn_from = max(_overdue_at(lifetime), lifetime.expires_at - _NEAR)
     unready_since = _unready_since(conditions)
-    # A later change of `Ready` may be part of a healthy rotation.
+    # Warn early only if the order stopped being Ready before its rotation was due. After that time, a normal rotation
+    # could be the cause.
     if unready_since is not None and unready_since < lifetime.replace_at:
         stalled_at = max(unready_since + _PASSING_WAIT, lifetime.expires_at - _LAST_HOUR)
         warn_from = min(warn_from, stalled_at)

@@ -40,5 +40,6 @@ def servers_of(name: str, spec: Mapping[str, Any]) -> list[Server]:
 def service(name: str, namespace: str, spec: Mapping[str, Any]) -> Address:
     """Returns the address of the MariaDB's Service that accepts writes. `spec` is the MariaDB's."""
     if is_replicated(spec):
-        name = f"{name}-primary"  # the plain Service also reaches read-only replicas
+        # Use the primary's Service, because the default Service also routes to read-only replicas.
+        name = f"{name}-primary"
     return Address(host=f"{name}.{namespace}.svc", port=spec.get("port") or PORT)

@@ -159,20 +159,24 @@ class OverlappingRotation:
     @property
     def wanted(self) -> int:
         """Returns the generation to work towards: the live one, or its successor."""
-        if not self.live:  # the first generation is made, or continued if its child exists already
-            return max(self._next_unused, self._newest_child)
-        if self.terms.paused:  # a paused order neither begins nor finishes a rotation
+        if not self.live:
+            # No credential is live yet. Create the first generation, or finish it if its object already exists.
+            return max(self._next_unused_generation, self._newest_child)
+        if self.terms.paused:
+            # A paused order neither starts nor finishes a rotation.
             return self.live
-        if self._successor_is_under_way:  # a rotation is finished before another begins
+        if self._successor_is_under_way:
+            # Finish the rotation that is in progress before starting another.
             return self._newest_child
         if self._must_be_replaced_now:
-            return self._next_unused
-        if self.due and not self.previous:  # at most two generations are valid, so a running grace period ends first
-            return self._next_unused
+            return self._next_unused_generation
+        # Start a rotation only after the previous grace period is over, so that at most two generations are valid.
+        if self.due and not self.previous:
+            return self._next_unused_generation
         return self.live
 
     @property
-    def _next_unused(self) -> int:
+    def _next_unused_generation(self) -> int:
         """Returns the lowest number that satisfies the spec, and that no earlier generation can have had."""
         return max(self.declared, self.live + 1, self.previous + 1, self.highest_restored + 1)
 
@@ -187,19 +191,21 @@ class OverlappingRotation:
         newest = self._newest_child
         if newest <= self.live:
             return False
-        if newest <= self.highest_restored:  # it comes from before a restore, and may have been revoked since
+        if newest <= self.highest_restored:
+            # This generation was restored from a backup and may have been revoked since, so it must not become live.
             return False
-        # A failed successor stays, so that its error is reported, until a person asks for a higher generation.
+        # Keep a failed generation until a higher one is requested, so that the order continues to report its error.
         is_given_up = self.failed(newest) and self.declared > newest
         return not is_given_up
 
     @property
     def _must_be_replaced_now(self) -> bool:
         """True if the live generation needs a successor even while a grace period is running."""
-        if self.defect:  # clients cannot work with it
+        if self.defect:
             return True
         if self.highest_restored > self.live:
-            return True  # a restore has brought back a newer generation, so the live one may have been revoked
+            # The backup contains a newer generation, so the live one may already have been revoked.
+            return True
         # A grace period ends only after clients have received the live generation. If its Secret is lost before that,
         # they never will, and waiting for the end of the grace period would last forever.
         clients_have_previous = self.delivered == self.previous
@@ -247,11 +253,13 @@ class OverlappingRotation:
 
     def recovered(self) -> Self:
         """Returns a copy whose status is corrected by the children and the delivered Secret."""
-        if self.delivered > max(self.live, self.previous):  # the status was lost, or is older than the delivery
+        if self.delivered > max(self.live, self.previous):
+            # The delivered Secret is ahead of the status, so the status must be lost or out of date.
             return self._with_delivered_as_live()
         if self.previous not in self.credentials:
-            return self._superseding(0, self.seen.now)
-        # A lowered grace period applies to the running one too, so that a leaked credential can be ended.
+            return self._with_previous_generation(0, self.seen.now)
+        # Apply a shortened `gracePeriod` to the grace period in progress too, so that a leaked credential can be
+        # revoked sooner.
         latest = self._end_of_grace(self.previous, self.seen.now)
         return self._with(previous_delete_at=min(self.status.previous_delete_at or latest, latest))
 
@@ -262,7 +270,8 @@ class OverlappingRotation:
         """
         older = [number for number in self.credentials if number < self.delivered and not self.ended(number)]
         switched_at = self.seen.now
-        if not self.live:  # the status has lost the time of the last rotation too
+        if not self.live:
+            # The time of the last rotation was lost with the status, so use the credential's creation time.
             switched_at = self.credentials[self.delivered].metadata.creation_timestamp or self.seen.now
         former = max(older, default=0)
         missed = self._with(generation=former, id=self.id_of(former) if former else None)
@@ -270,9 +279,10 @@ class OverlappingRotation:
 
     def switched(self, number: int, at: datetime) -> Self:
         """Returns a copy in which generation `number` is live since `at`. With 0, no generation is live."""
-        # If clients never got the live generation, the grace period remains that of the one before it.
+        # If clients never received the live generation, they still use the previous one, so keep its grace period
+        # running.
         keeps_previous = bool(self.previous) and (self.delivered == self.previous or not self.live)
-        base = self if keeps_previous else self._superseding(self.live, at)
+        base = self if keeps_previous else self._with_previous_generation(self.live, at)
         if not number:
             return base._with(generation=None, id=None, expires_at=None, last_rotation=None)
         return base._with(generation=number, id=self.id_of(number), expires_at=self.expiry_of(number), last_rotation=at)
@@ -298,7 +308,7 @@ class OverlappingRotation:
         end = start + self.terms.schedule.grace_period
         return min(end, self.expiry_of(number) or end)
 
-    def _superseding(self, number: int, at: datetime) -> Self:
+    def _with_previous_generation(self, number: int, at: datetime) -> Self:
         """Returns a copy in which the grace period of generation `number` begins at `at`. With 0, none is running."""
         if not self.deserves_grace(number):
             return self._with(previous_generation=None, previous_id=None, previous_delete_at=None)

@@ -25,7 +25,8 @@ STORE_GRACE = timedelta(seconds=30)
 class _PushSecretPolicy(RetryingControllerPolicy):
     def may_delete(self, child: Child, sweep: RemovalScope) -> ChildState:
         if sweep.plane is None:
-            return ChildState(phase=Phase.READY)  # no later reconciliation would delete the PushSecret
+            # Delete the PushSecret now, because the teardown is not retried once the ControlPlane is gone.
+            return ChildState(phase=Phase.READY)
         return store.decide_restored(child)
 
     def failed_at(self, child: Child) -> datetime | None:

@@ -83,12 +83,13 @@ def decide_secret(wanted: WantedSecret, live: Child | None, *, waiting: str, log
     """
     if live is not None:
         if not wanted.marks.delivered(live.metadata):
-            return _refused(describe_foreign(wanted.order, live.metadata))
+            return _report_delivery_refused(describe_foreign(wanted.order, live.metadata))
         has_data = _has_data(live, wanted)
         if has_data and _has_metadata(live, wanted):
             return None
-        if live.immutable and not has_data:  # the metadata of an immutable Secret can still be written
-            return _refused(describe_immutable(wanted.body))
+        # Immutability is a problem only if the data must change, because Kubernetes still allows metadata updates.
+        if live.immutable and not has_data:
+            return _report_delivery_refused(describe_immutable(wanted.body))
     apply = write(
         WriteOperation.APPLY, wanted.body, log=log, context=f"delivering {mention(wanted.body)}", if_denied=IF_DENIED
     )
@@ -103,7 +104,7 @@ def _has_data(live: Child, wanted: WantedSecret) -> bool:
 def _has_metadata(live: Child, wanted: WantedSecret) -> bool:
     if not wanted.marks.controls(live.metadata) or outdated(live.metadata, wanted.body):
         return False
-    # CobaltCore spells its owner reference differently, which alone is no reason for a write.
+    # Ignore owner references in the comparison. CobaltCore formats them differently, which does not justify a write.
     ownerless = {**wanted.body, "metadata": {**wanted.body["metadata"], "ownerReferences": ()}}
     return as_declared(live, ownerless)
 
@@ -123,7 +124,7 @@ def _describe_outdated(wanted: WantedSecret, live: Child | None) -> str:
     return f"{secret} contains the current credential, but other updates to it are pending."
 
 
-def _refused(message: str) -> Decision:
+def _report_delivery_refused(message: str) -> Decision:
     return Decision(verdict=not_ready(DELIVERY_READY, DELIVERY_REFUSED, message, REFRESH_SECONDS))
 
 
@@ -144,7 +145,7 @@ def applied_keys(secret: Meta) -> set[str]:
 def describe_foreign(order: OrderRef, live: Meta) -> str:
     """Returns the message for a Secret that has the delivered Secret's name and does not belong to the order."""
     named = f"Secret {live.namespace}/{live.name} on {order.location}"
-    if kind := _other_kind(order, live):
+    if kind := _other_owning_kind(order, live):
         return (
             f"{named} contains the credential of {kind} {order.key}, because both orders use the same Secret name."
             f" Delete this {order.kind} and recreate it under a different name. Delete the Secret only if the other"
@@ -156,13 +157,14 @@ def describe_foreign(order: OrderRef, live: Meta) -> str:
     )
 
 
-def _other_kind(order: OrderRef, live: Meta) -> str:
+def _other_owning_kind(order: OrderRef, live: Meta) -> str:
     """Returns the kind of another order with the same name that has delivered this Secret, or an empty string."""
     controllers = {owner.get("kind") for owner in live.owner_references if owner.get("controller")}
     for kind in (resource.kind for resource in _DELIVERING if resource.kind != order.kind):
         if kind in controllers:
             return kind
-        # Only the labels identify a restored Secret, and a KeystoneService's, whose owner is its ExternalSecret.
+        # Check the labels too, because a restored Secret has no owner, and the Secret of a KeystoneService is owned by
+        # its ExternalSecret.
         labelled = order_named(kind, live.labels, at_home=True)
         if labelled is not None and labelled.key == order.key:
             return kind
@@ -171,7 +173,7 @@ def _other_kind(order: OrderRef, live: Meta) -> str:
 
 def is_another_orders(order: OrderRef, live: Meta) -> bool:
     """True if an order of another kind with the same name has delivered this Secret."""
-    return bool(_other_kind(order, live))
+    return bool(_other_owning_kind(order, live))
 
 
 def describe_immutable(secret: Body) -> str:

@@ -55,7 +55,8 @@ def decide_restored(push: Child) -> ChildState:
     if is_released(push):
         writes = (patch(reference_to(push), {"spec": {"deletionPolicy": "Delete"}}),)
         return ChildState(phase=Phase.WAITING, message=message, writes=writes)
-    # External Secrets has removed its finalizer from the released PushSecret, and deletes no backup without it.
+    # Wait until External Secrets has restored its finalizer. Without it, deleting the PushSecret would leave the backup
+    # in OpenBao.
     if RELEASED in push.metadata.annotations and _FINALIZER not in push.metadata.finalizers:
         return ChildState(phase=Phase.WAITING, message=message)
     return ChildState(phase=Phase.READY)
@@ -92,22 +93,23 @@ def _kubectl(verb: str, store: Child) -> str:
 def credentials_of(store: Body, namespace: str) -> list[tuple[Kind, str]]:
     """Returns the Secrets and ServiceAccounts that a store reads for a PushSecret in this namespace."""
     needed = []
-    for field, reference in _mappings((store.get("spec") or {}).get("provider")):
-        # Only a ClusterSecretStore can name another namespace.
+    for field, reference in _nested_mappings((store.get("spec") or {}).get("provider")):
+        # Skip references to other namespaces, which only a ClusterSecretStore can have.
         if not reference.get("name") or (reference.get("namespace") or namespace) != namespace:
             continue
         if field == "serviceAccountRef":
             needed.append((SERVICE_ACCOUNT, reference["name"]))
-        elif field.lower().endswith("secretref") or reference.get("type") == SECRET.kind:  # the latter is `caProvider`
+        elif field.lower().endswith("secretref") or reference.get("type") == SECRET.kind:
+            # Most fields that refer to a Secret end in `SecretRef`, but `caProvider` has `type: Secret` instead.
             needed.append((SECRET, reference["name"]))
     return list(dict.fromkeys(needed))
 
 
-def _mappings(value: Any) -> Iterator[tuple[str, dict[str, Any]]]:
+def _nested_mappings(value: Any) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yields each nested mapping, with the name of its field."""
     if not isinstance(value, dict):
         return
     for field, nested in value.items():
         if isinstance(nested, dict):
             yield field, nested
-            yield from _mappings(nested)
+            yield from _nested_mappings(nested)

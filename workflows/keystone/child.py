@@ -58,7 +58,8 @@ def decide_child(
     joins = joins or {}
     state = decide_spec(wanted, marks, seen)
     child = state.child
-    if child is None and state.writes:  # it is about to be created
+    if child is None and state.writes:
+        # The child does not exist yet. Create it only after the objects that it refers to are Available.
         return _wait_for_dependencies(wanted, seen, joins) or state
     if child is None or not state.ready:
         return state
@@ -70,7 +71,7 @@ def decide_child(
     reported = state_of(child)
     if not reported.ready:
         return replace(reported, writes=waking.guarded_wake_up(child, seen))
-    return _recreate_if_outlived(child, marks, seen, joins) or reported
+    return _recreate_if_dependency_replaced(child, marks, seen, joins) or reported
 
 
 def decide_import(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState:
@@ -100,7 +101,7 @@ def check_writable(child: Child, wanted: Body, marks: OwnershipMarks, seen: Obse
     message = state.message
     if not adoption.is_kept(child):
         message = f"{message.removesuffix('.')}{korc.describe_restored(child)}."
-    if _is_held_for_other_orders(child, seen):
+    if _is_blocked_by_other_orders(child, seen):
         message += (
             " Delete the KeystoneApplicationCredentials and KeystoneRoleAssignments that refer to this order, and"
             " create them again afterward."
@@ -108,8 +109,9 @@ def check_writable(child: Child, wanted: Body, marks: OwnershipMarks, seen: Obse
     writes: list[Write] = []
     for dependent in _blocking_dependents(child, marks, seen):
         writes += _delete_dependent(dependent, seen.now)
-    if adoption.is_kept(child) and not any(_refers(other.spec, child) for other in seen.children.values()):
-        # Nothing has to be deleted in Keystone, and no other child still needs this one.
+    if adoption.is_kept(child) and not any(_refers_to(other.spec, child) for other in seen.children.values()):
+        # Removing the finalizers is safe, because nothing has to be deleted in Keystone and no other child needs this
+        # one.
         writes += drop_restored_finalizers(child)
     writes += switch_login(child, (wanted.get("spec") or {}).get("cloudCredentialsRef"))
     return replace(state, message=message, writes=tuple(writes))
@@ -120,7 +122,8 @@ def check_has_finalizer(child: Child, now: datetime) -> ChildState | None:
     has_resource = bool(child.status.id) or korc.available(child)
     if adoption.is_kept(child) or not has_resource or korc.has_begun(child):
         return None
-    # K-ORC skips an object whose status is complete. Its first write after the wake-up restores the finalizer.
+    # K-ORC skips objects whose status is complete. Clear `Progressing`, so that it reconciles the object and adds its
+    # finalizer again.
     wake = (unlatch(child, now),) if find(child.status.conditions, "Progressing") else ()
     message = (
         "K-ORC's finalizer is missing, so deleting the object would leave its resource in Keystone. Waiting for K-ORC"
@@ -136,7 +139,7 @@ def awaits_deletion(wanted: Body, marks: OwnershipMarks, seen: Observed) -> Chil
     """
     spec = wanted.get("spec") or {}
     for other in seen.children.values():
-        if other.deleting and _refers(spec, other) and marks.own(other.metadata):
+        if other.deleting and _refers_to(spec, other) and marks.own(other.metadata):
             message = (
                 f"{mention(wanted)} will be created after {other.kind} {other.metadata.name} has been deleted and"
                 " recreated."
@@ -227,7 +230,8 @@ def blocked(
 
 
 def _with_note(message: str, note: str) -> str:
-    if note and not message.endswith("."):  # the message ends with a quotation
+    if note and not message.endswith("."):
+        # Finish the sentence first, because a quoted K-ORC error may have no final period.
         message += "."
     return message + note
 
@@ -304,7 +308,7 @@ def abandon(child: Child, manifest: Body) -> Write:
 # -- references between children --------------------------------------------------------------------------------------
 
 
-def _refers(spec: Mapping[str, Any], target: Child) -> bool:
+def _refers_to(spec: Mapping[str, Any], target: Child) -> bool:
     """True if a field of `spec.resource` refers to the target, as `defaultProjectRef` does to a Project."""
     suffix = f"{target.kind.kind.lower()}ref"
     fields = spec.get("resource") or {}
@@ -315,9 +319,10 @@ def _blocking_dependents(child: Child, marks: OwnershipMarks, seen: Observed) ->
     """Returns the order's children that must be deleted before K-ORC can finish deleting this one."""
     is_import = child.spec.get("managementPolicy") != "managed"
     if is_import and child.kind not in (KORC_ROLE, KORC_KEYSTONE_GROUP):
-        # The dependents could be users, whose deletion in Keystone is too high a price for renewing an import.
+        # Keep the dependents of this import. They could be Keystone users, which must not be deleted just to recreate
+        # an import.
         return []
-    dependents = (other for other in seen.children.values() if _refers(other.spec, child))
+    dependents = (other for other in seen.children.values() if _refers_to(other.spec, child))
     return [
         other
         for other in dependents
@@ -334,12 +339,13 @@ def _delete_dependent(dependent: Child, now: datetime) -> tuple[Write, ...]:
     return (write(WriteOperation.DELETE, reference_to(dependent)),)
 
 
-def _is_held_for_other_orders(child: Child, seen: Observed) -> bool:
+def _is_blocked_by_other_orders(child: Child, seen: Observed) -> bool:
     """True if K-ORC cannot delete a user or project because of other orders' role assignments or credentials."""
     if child.kind not in (KORC_USER, KORC_PROJECT):
         return False
-    if any(_refers(other.spec, child) for other in seen.children.values()):
-        return False  # the finalizer may be for the order's own children, which it deletes itself
+    if any(_refers_to(other.spec, child) for other in seen.children.values()):
+        # K-ORC's finalizer may be waiting for this order's own children, so do not blame other orders.
+        return False
     finalizers = child.metadata.finalizers
     return any(korc.finalizer(kind) in finalizers for kind in (KORC_ROLE_ASSIGNMENT, KORC_APPLICATION_CREDENTIAL))
 
@@ -359,11 +365,12 @@ def _wait_for_dependencies(wanted: Body, seen: Observed, joins: Mapping[str, Bod
 def _is_usable(dependency: Child | None) -> bool:
     if dependency is None or not korc.up_to_date(dependency):
         return False
-    # A request that reads the resource during its rename can leave the old name in Keystone's cache.
+    # Wait until the dependency has its final name, because a read during the rename can leave the old name in
+    # Keystone's cache.
     return not (dependency.kind in adoption.BY_NAME and adoption.awaits_real_name(dependency))
 
 
-def _recreate_if_outlived(
+def _recreate_if_dependency_replaced(
     child: Child, marks: OwnershipMarks, seen: Observed, joins: Mapping[str, Body]
 ) -> ChildState | None:
     """Deletes the child if a resource that it refers to has got a new id in Keystone. Returns None otherwise.
@@ -376,7 +383,8 @@ def _recreate_if_outlived(
         if live is None:
             continue
         if live.metadata.name.startswith(marks.prefix) and not marks.own(live.metadata):
-            continue  # a foreign object has the name of the order's child
+            # Ignore this object's ID: it has the name of the order's child, but the order does not own it.
+            continue
         former_id = child.status.resource.get(field)
         if former_id and live.status.id and former_id != live.status.id:
             body = reference_to(child)

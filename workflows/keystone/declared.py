@@ -36,7 +36,7 @@ _DATABASE = (
 _PUBLIC_ADDRESS = ("services.keystone.public_endpoint", "services.keystone.gateway")
 
 
-def _secrets(plane: ControlPlane) -> Iterator[Location]:
+def _ca_secrets(plane: ControlPlane) -> Iterator[Location]:
     """Yields cluster, namespace and name of each Secret that may have Keystone's CA certificate."""
     yield "", plane.namespace, plane.cred_ref["secretName"]
     _, bundle = plane.keystone_bundle
@@ -47,6 +47,6 @@ def _secrets(plane: ControlPlane) -> Iterator[Location]:
 FOR_RESOURCES = PlaneRequirements(gates=(admin_credential,), ignores=(*_DATABASE, *_PUBLIC_ADDRESS, "secret_store_ref"))
 """How a kind uses the plane if it creates resources in Keystone and delivers no Secret."""
 FOR_LOGINS = PlaneRequirements(
-    gates=(admin_credential,), ignores=_DATABASE, remote_only=_PUBLIC_ADDRESS, secrets=_secrets
+    gates=(admin_credential,), ignores=_DATABASE, remote_only=_PUBLIC_ADDRESS, secrets=_ca_secrets
 )
 """How a kind uses the plane if it delivers a Keystone login."""

@@ -74,7 +74,8 @@ def has_interim_name(child: Child) -> bool:
 
 def with_id_recorded(state: ChildState, child: Child) -> ChildState:
     """Adds the write that records the id of a managed child. The caller has checked that the resource is its own."""
-    if not child.status.id or has_interim_name(child):  # the write of the real name records the id too
+    # Skip a child that still has its temporary name, because the write that renames it also records the ID.
+    if not child.status.id or has_interim_name(child):
         return state
     return _with_annotation(state, child, adoption.KEYSTONE_ID, child.status.id)
 
@@ -89,7 +90,8 @@ def with_grant_recorded(state: ChildState) -> ChildState:
 
 def _with_annotation(state: ChildState, child: Child, annotation: str, value: str) -> ChildState:
     if state.writes:
-        return state  # they may replace or delete the child, and another decision follows them
+        # Leave the annotation to the next decision, because the pending writes may replace or delete the child.
+        return state
     if child.metadata.annotations.get(annotation) == value:
         return state
     return replace(state, writes=(annotate(reference_to(child), annotation, value),))

@@ -62,7 +62,8 @@ def check_shared(probed: ManagedResource, child: Child, seen: Observed) -> Child
     is_marked = SHARED in child.metadata.annotations
     if not is_marked and not is_shared(child, seen):
         return None
-    if adoption.is_interim(child):  # nothing was delivered yet, so the order can start again
+    if adoption.is_interim(child):
+        # The user still has its temporary name, so no password has been delivered and the order can start over.
         message = (
             f"{mention(probed.child)} has adopted the resource of another order. The operator will recreate the"
             " object, and leave that resource in Keystone."
@@ -74,7 +75,8 @@ def check_shared(probed: ManagedResource, child: Child, seen: Observed) -> Child
         " password. Neither order is being reconciled. Delete both orders and create this one again; the last deletion"
         " removes the user."
     )
-    # The mark keeps the collision after the other order is deleted, because its owner may still have the password.
+    # Annotate the User so that the collision is still reported after the other order is deleted, because that order's
+    # owner may know the password.
     marking = () if is_marked else (annotate(probed.child, SHARED, "true"),)
     return ChildState(phase=Phase.COLLISION, message=message, writes=marking)
 

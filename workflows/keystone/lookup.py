@@ -41,7 +41,8 @@ _RETRY = timedelta(seconds=10)
 _UUID = re.compile("[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}", re.IGNORECASE)
 
 PROBE = "-probe"
-# These suffixes are stored in clusters. Every release has to find the objects of the release before and after it.
+# Do not change these suffixes: after an upgrade or a rollback, the operator must find the objects that another release
+# created.
 BY_FILTER = "-search-probe"
 PROOF_AFTER = "-answer-probe"
 PROOF_BEFORE = "-before-probe"
@@ -147,7 +148,7 @@ def look_up(lookup: Lookup, seen: Observed) -> LookupPending | ResourceGone | Re
                 return LookupPending(message, (_delete(probe),))
             return ResourceFound(probe)
     if len(probes) < len(lookup.probes):
-        return _begin(lookup, seen)
+        return _create_probes(lookup, seen)
 
     pending = [probe for probe in probes if not lookup.is_empty(probe)]
     if pending or lookup.proof is None:
@@ -158,11 +159,13 @@ def look_up(lookup: Lookup, seen: Observed) -> LookupPending | ResourceGone | Re
     proof = seen.of(lookup.proof)
     if proof is None:
         return asking(message, None, write(WriteOperation.CREATE, lookup.proof))
-    if _resolved_at_once(proof) and not proof.deleting:
+    if _resolved_in_time(proof) and not proof.deleting:
         return ResourceGone(proof)
     if not (proof.status.id or proof.status.conditions):
-        return asking(message, proof)  # K-ORC has not tried the proof yet
-    # The proof has failed or was late, so the probes may have failed too.
+        # K-ORC has not reconciled the proof import yet, so keep waiting.
+        return asking(message, proof)
+    # Keystone did not answer the proof import in time, so an outage may have caused the empty results. Repeat the
+    # probes.
     return asking(message, proof, *map(_delete, probes))
 
 
@@ -186,7 +189,7 @@ def asking(message: str, probe: Child | None, *writes: Write) -> LookupPending:
 
 def is_fresh(probe: Child, now: datetime) -> bool:
     """True if the probe has found its resource within the last `TRUST`."""
-    return _resolved(probe) and now - (_resolved_at(probe) or now) <= TRUST
+    return _is_resolved(probe) and now - (_resolved_at(probe) or now) <= TRUST
 
 
 def is_given_up(probe: Child, now: datetime) -> bool:
@@ -205,23 +208,25 @@ def _check_objects(lookup: Lookup, seen: Observed) -> LookupPending | None:
             if is_foreign or state.writes:
                 return LookupPending(f"{lookup.message}: {state.message}", state.writes, refused=is_foreign)
         elif switch := switch_login(live, body["spec"]["cloudCredentialsRef"]):
-            # The login has changed. With the old one, K-ORC could neither resolve nor release the import.
+            # Switch the import to the current credential, because K-ORC could neither resolve nor delete it with the
+            # old one.
             return LookupPending(lookup.message, switch)
         elif body is not lookup.proof and (has_lost_resource(live) or not as_declared(live, body)):
-            # K-ORC never repeats an import that has resolved, even if its filter changes.
+            # Recreate the outdated import, because K-ORC never repeats a resolved import, even if its filter changes.
             return LookupPending(lookup.message, (_delete(live),))
     return None
 
 
-def _begin(lookup: Lookup, seen: Observed) -> LookupPending:
+def _create_probes(lookup: Lookup, seen: Observed) -> LookupPending:
     """Creates the missing probes. A proof from an earlier round is deleted first, because it has to be newer."""
     former = seen.of(lookup.proof) if lookup.proof else None
     if lookup.proof is None or former is None:
         missing = [write(WriteOperation.CREATE, probe) for probe in lookup.probes if seen.of(probe) is None]
         return asking(lookup.message, seen.of(lookup.probes[0]), *missing)
     outdated = former.spec.get("import") != lookup.proof["spec"]["import"]
-    is_over = _resolved(former) or is_given_up(former, seen.now) or outdated
-    # A proof that is still running is left to finish, so that an outage does not repeat the probes in a loop.
+    is_over = _is_resolved(former) or is_given_up(former, seen.now) or outdated
+    # Delete the previous proof import only after it has finished, so that the probes are not recreated in a loop during
+    # an outage.
     if is_over and not former.deleting:
         return asking(lookup.message, former, _delete(former))
     return asking(lookup.message, former)
@@ -231,7 +236,7 @@ def _delete(probe: Child) -> Write:
     return write(WriteOperation.DELETE, reference_to(probe))
 
 
-def _resolved(probe: Child) -> bool:
+def _is_resolved(probe: Child) -> bool:
     """True if the import has found its resource.
 
     The id is enough, because K-ORC reports nothing else if the resource's description is longer than its CRD allows.
@@ -253,15 +258,16 @@ def _may_have_just_resolved(probe: Child, now: datetime) -> bool:
     return has_only_id and TRUST < korc.age(probe, now) <= 2 * TRUST
 
 
-def _resolved_at_once(probe: Child) -> bool:
+def _resolved_in_time(probe: Child) -> bool:
     """True if the proof has found its resource within `TRUST` of its creation.
 
     A later success does not count, because Keystone may have been down during the probe before it.
     """
-    if not _resolved(probe):
+    if not _is_resolved(probe):
         return False
     if not korc.up_to_date(probe):
-        return not probe.status.conditions  # they would be those of a failed attempt
+        # K-ORC has reported only the ID so far. If the import has conditions, they come from a failed attempt.
+        return not probe.status.conditions
     created_at = probe.metadata.creation_timestamp
     resolved_at = _resolved_at(probe)
     if created_at is None or resolved_at is None:

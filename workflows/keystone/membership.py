@@ -85,7 +85,8 @@ def check_references(type_: str, inputs: StepInput, references: Mapping[str, Seq
     """Applies `check_reference` to the order's user and then to its project. Returns None if both can be used."""
     for noun in _REFERENCED:
         reference = inputs.order.spec.get(f"{noun}Ref")
-        if reference is None:  # a group's assignment has no user
+        if reference is None:
+            # A role assignment for a group has no `userRef`.
             continue
         if refused := check_reference(type_, inputs, noun, reference["name"], references[noun]):
             return refused
@@ -122,7 +123,7 @@ def check_reference(
 
 def granted(assignments: Sequence[Body]) -> list[Body]:
     """Returns the KeystoneRoleAssignments whose role has been granted in Keystone."""
-    # The id counts and not the condition, because a frozen order keeps its role.
+    # Check `roleID` instead of the condition, because a frozen order is not Ready but keeps its role.
     return [order for order in assignments if (order.get("status") or {}).get("roleID")]
 
 
@@ -168,7 +169,8 @@ def _has_successor(deleted: Body, assignments: Sequence[Body]) -> bool:
     successor = first_in_line(duplicates)
     if plane_of(successor) != plane_of(deleted) or is_paused(successor["metadata"].get("annotations")):
         return False
-    # With this reason, the order has passed the plane's consent and the checks of its user and project.
+    # This reason shows that the ControlPlane allows the other order and that its user and project are ready, so only
+    # the duplicate blocks it.
     return condition_of(successor, "AssignmentReady").get("reason") == DUPLICATE_ROLE
 
 
@@ -203,5 +205,5 @@ def _is_usable(order: Body, condition: Body, *, by_name: bool) -> bool:
         return True
     if condition.get("reason") in KEEPS_PASSWORD:
         return bool(order["status"].get("passwordGeneration"))
-    # A resource that was renamed by hand still has its id.
+    # A manually renamed resource keeps its ID, so it is still usable unless the caller needs its name.
     return condition.get("reason") == findings.CHANGED and not by_name

@@ -59,7 +59,7 @@ def importers(project: Child, seen: Observed) -> list[Child]:
     """Returns the children by which other orders use the project of this managed child."""
     if project.kind != KORC_PROJECT:
         return []
-    return [other for other in seen.of_kind(KORC_PROJECT) if _is_in_use(other) and _imports(other, project)]
+    return [other for other in seen.of_kind(KORC_PROJECT) if _is_in_use(other) and _imports_project(other, project)]
 
 
 def _is_in_use(child: Child) -> bool:
@@ -67,14 +67,17 @@ def _is_in_use(child: Child) -> bool:
     if not is_import(child):
         return False
     if IMPORTS in child.metadata.labels:
-        return True  # also while it is being deleted, because its order has promised that the project stays
+        # Count this import even while it is being deleted, because an order with `existing: true` guarantees that the
+        # project is kept.
+        return True
     return not child.deleting and not child.metadata.name.endswith(lookup.PROBE)
 
 
-def _imports(child: Child, project: Child) -> bool:
+def _imports_project(child: Child, project: Child) -> bool:
     if project.status.id:
         return project.status.id in (imported_id(child), child.status.id)
-    # K-ORC would find the project of a restored child by the order's tag, and delete it.
+    # A restored Project has no ID yet. Compare the order's tag instead, because K-ORC would use it to find and delete
+    # the project.
     return not adoption.order_tags(project).isdisjoint(child.status.resource.get("tags") or ())
 
 
@@ -99,12 +102,13 @@ def allows(plane: ControlPlane, order: OrderRef, project_id: str) -> bool:
 def assign_command(order: OrderRef, plane: ControlPlane, name: str, domain_name: str) -> str:
     """Returns the command with which the platform team allows an existing project for the order's namespace."""
     place = f"{order.namespace}@{order.cluster}" if order.cluster else order.namespace
-    options = [_option("--project", name)]
+    options = [_format_cli_option("--project", name)]
     if domain_name != plane.admin_domain:
-        options.append(_option("--project-domain", domain_name))
+        options.append(_format_cli_option("--project-domain", domain_name))
     return f"c5c3-orders plane assign {plane.metadata.name} -n {plane.namespace} {place} {' '.join(options)}"
 
 
-def _option(option: str, value: str) -> str:
-    separator = "=" if value.startswith("-") else " "  # the value would be taken for another option
+def _format_cli_option(option: str, value: str) -> str:
+    # Attach a value that starts with `-` by `=`, because the CLI would otherwise parse it as an option.
+    separator = "=" if value.startswith("-") else " "
     return f"{option}{separator}{quote(value)}"

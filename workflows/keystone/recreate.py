@@ -29,7 +29,8 @@ def account(spec: KeystoneServiceSpec, *, project_is_gone: bool) -> str:
         steps = _WHOLE_ORDER
     elif spec.secret is None:
         steps = "Remove spec.account from the order, wait until it reports AccountNotDeclared, and add it again."
-    else:  # the CRD rejects spec.secret without spec.account
+    else:
+        # Both fields must be removed, because the CRD rejects spec.secret without spec.account.
         steps = (
             "Remove spec.account and spec.secret from the order, wait until it reports AccountNotDeclared, and add them"
             " again."

@@ -41,7 +41,8 @@ def decide_binding(
     if repeating := repeat_if_lost(role, imported, assigned, marks, seen):
         states = [repeating]
     elif role.phase is Phase.REFUSED:
-        states = [role]  # a foreign import could resolve to any role
+        # Do not write the RoleAssignment, because an import that the order does not own could resolve to any role.
+        states = [role]
     else:
         states = [role, assignment]
     name = imported["spec"]["import"]["filter"]["name"]
@@ -61,11 +62,12 @@ def repeat_if_lost(
     if assignment is not None and not marks.own(assignment.metadata):
         return None
     if state.child.deleting and assignment is None:
-        return state  # a new assignment would block the deletion of the import
+        # Do not create the RoleAssignment yet, because it would block the deletion of the import.
+        return state
     if state.phase is not Phase.FAILED or not korc.vanished(state.child):
         return None
 
-    # The assignment is deleted first, because K-ORC holds an import while an assignment refers to it.
+    # Delete the RoleAssignment first, because K-ORC blocks the deletion of an import that an assignment refers to.
     writes = []
     if assignment is None:
         writes.append(write(WriteOperation.DELETE, imported))

@@ -16,7 +16,7 @@ _UNLIMITED = ("secret", "serviceName")
 
 def describe_unstorable(spec: Mapping[str, Any]) -> str:
     """Returns sentences that name the fields with a character such as an emoji. Empty if there is none."""
-    fields = list(_unstorable("spec", spec))
+    fields = list(_unstorable_fields("spec", spec))
     if not fields:
         return ""
     return (
@@ -25,13 +25,13 @@ def describe_unstorable(spec: Mapping[str, Any]) -> str:
     )
 
 
-def _unstorable(path: str, value: object) -> Iterator[str]:
+def _unstorable_fields(path: str, value: object) -> Iterator[str]:
     if isinstance(value, Mapping):
         for field, inner in value.items():
             if field not in _UNLIMITED:
-                yield from _unstorable(f"{path}.{field}", inner)
+                yield from _unstorable_fields(f"{path}.{field}", inner)
     elif isinstance(value, list):
         for number, inner in enumerate(value):
-            yield from _unstorable(f"{path}[{number}]", inner)
+            yield from _unstorable_fields(f"{path}[{number}]", inner)
     elif isinstance(value, str) and any(ord(character) > _LAST_STORABLE for character in value):
         yield path

@@ -23,7 +23,8 @@ from workflows.reconcile.observed import Observed
 def failed_at(child: Child) -> datetime | None:
     """Returns when K-ORC began to fail on the child, or None if the child has no failure that a wake-up could end."""
     if korc.login_refused(child):
-        return None  # Keystone may lock the user out
+        # Do not retry a rejected credential, because Keystone may lock the user out.
+        return None
     if korc.is_retrying(child) or inherited_role.blocks(child):
         return korc.reported_at(child)
     return None
@@ -42,7 +43,8 @@ def plain_wake_up(child: Child, seen: Observed, *, removing: bool) -> tuple[Writ
     `guarded_wake_up` handles the other children. `removing` is True for a deleted order.
     """
     if removing and child.status.id:
-        # No decision guards a child during a removal, but the probe for foreign endpoints needs its service Available.
+        # Retry without a drift check during a teardown. Nothing else retries this child, and the search for other
+        # endpoints needs its Service to be Available.
         return _wake_up_if_due(child, seen)
     if _needs_guard(child):
         return ()

@@ -67,7 +67,7 @@ def check_references(inputs: StepInput, references: Mapping[str, Sequence[Body]]
         )
         return not_ready(reasons.CREDENTIAL_READY, reasons.NO_ROLE, message, REFRESH_SECONDS)
 
-    # A credential keeps the roles that it was made with. So the first one waits for all that were ordered with it.
+    # Keystone fixes a credential's roles at creation, so the first credential waits for all pending role assignments.
     pending = _pending_assignment(assignments)
     if pending and not inputs.order.status.get("credentialID"):
         message = (
@@ -124,7 +124,8 @@ def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | Non
 def password_state(user_order: Body, korc_user: Child | None, now: datetime) -> PasswordState:
     """Returns whether the password in this KeystoneUser's status stays, is due to be replaced, or is being replaced."""
     if membership.condition_of(user_order, "UserReady").get("reason") == ROTATION_REFUSED:
-        return PasswordState.CURRENT  # Keystone refuses the next password, so this one stays
+        # Keystone keeps rejecting the next password, so the current one remains valid.
+        return PasswordState.CURRENT
     spec = KeystoneUserSpec.model_validate(user_order["spec"])
     status = KeystoneUserStatus.model_validate(user_order.get("status") or {})
     current = status.password_generation or 1
@@ -155,7 +156,8 @@ def series(
     spec = KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
     bound = membership.granted(assignments)
     if spec.roles:
-        # A role counts until Keystone has lost it. Before that, Keystone would still accept a successor that names it.
+        # Count a role until it is actually revoked, because until then Keystone still accepts a new credential with
+        # that role.
         held = [assignment for assignment in bound if not membership.is_withdrawn(assignment)]
     else:
         held = [assignment for assignment in bound if not _is_deleting(assignment)]

@@ -61,7 +61,8 @@ def keeps(ref: OrderRef, order: ObservedOrder) -> Keeps:
 
     def is_declared(name: str) -> bool:
         if not name.startswith(stem):
-            return True  # it is not an endpoint
+            # Keep every child that is not an Endpoint.
+            return True
         interface = name.removeprefix(stem).removesuffix(_PLAIN)
         return interface in declared
 
@@ -94,24 +95,26 @@ def decide(order: EntryOrder, seen: Observed) -> Decision:
     """Returns the order's condition, status and next writes."""
     entry = order.entry
     children = entry.children
-    service = _service(order, seen)
-    type_check = _type_before_first_endpoint(order, seen)
+    service = _decide_service(order, seen)
+    type_check = _recheck_service_type(order, seen)
     states = [service, *catalog.decide_endpoints(entry, service, seen, type_check)]
 
-    unknown_children = unmanaged_children.unknown_children(children.marks, seen, partial(_could_make, children))
+    unknown_children = unmanaged_children.unknown_children(children.marks, seen, partial(_is_supported_child, children))
     staying = catalog.kept_endpoints(entry, seen) | {child.metadata.name for child in unknown_children}
     swept = decide_removal((ENDPOINTS,), children.marks, children.plane, seen, lambda name: name in staying)
 
     decision = catalog.decide_condition(entry, states, swept, seen, reasons.CATALOG_READY, _REASONS)
-    fields = _fields(entry, seen)
+    fields = _status_fields(entry, seen)
     if decision.verdict.status:
         fields["serviceName"] = entry.name
-    decision = replace(decision, writes=(*decision.writes, *_finished_probes(order, states, seen)), fields=fields)
+    decision = replace(
+        decision, writes=(*decision.writes, *_delete_finished_probes(order, states, seen)), fields=fields
+    )
     on_unknown_children = unmanaged_children.describe(unmanaged_children.mentions(unknown_children))
     return unmanaged_children.with_remarks(decision, on_unknown_children, catalog.describe_plain(entry, seen))
 
 
-def _could_make(children: Manifests, child: Child) -> bool:
+def _is_supported_child(children: Manifests, child: Child) -> bool:
     """True if a KeystoneCatalogEntry with some spec would create a child of this name."""
     suffix = child.metadata.name.removeprefix(children.marks.prefix)
     if suffix in ("service", "region") or suffix.endswith(lookup.PROBE):
@@ -120,9 +123,10 @@ def _could_make(children: Manifests, child: Child) -> bool:
     return is_of_own_service and bool(re.fullmatch(f"endpoint-(public|internal|admin)({_PLAIN})?", suffix))
 
 
-def _service(order: EntryOrder, seen: Observed) -> ChildState:
+def _decide_service(order: EntryOrder, seen: Observed) -> ChildState:
     """Returns the state of the Service, which is created only once its type and its name are free."""
-    # A Service that exists keeps its name and type, even if they have been reserved or taken since.
+    # Check for collisions only before creation. An existing Service keeps its name and type even if they are reserved
+    # or taken later.
     is_new = seen.of(order.entry.service) is None
     # A second service of this name would make `openstack service show keystone` fail for every user.
     if is_new and order.entry.name.casefold() == "keystone":
@@ -142,7 +146,7 @@ def _service(order: EntryOrder, seen: Observed) -> ChildState:
     return provisioning.decide_probed(order.ref, probed, seen)
 
 
-def _type_before_first_endpoint(order: EntryOrder, seen: Observed) -> ChildState:
+def _recheck_service_type(order: EntryOrder, seen: Observed) -> ChildState:
     """Checks once more, before the first endpoint is created, that no other service has the order's service type.
 
     The state is READY if none has it, and also if no such check is due.
@@ -154,7 +158,7 @@ def _type_before_first_endpoint(order: EntryOrder, seen: Observed) -> ChildState
     return service_type.decide_unused(order.exclusive, service.status.id, seen)
 
 
-def _finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Observed) -> list[Write]:
+def _delete_finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Observed) -> list[Write]:
     """Deletes the probes for the service type, once the Service exists and no check is open."""
     children = order.entry.children
     unsettled = any(state.phase in (Phase.REFUSED, Phase.COLLISION, Phase.PROBING) for state in states)
@@ -169,7 +173,7 @@ def _finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Obse
     return deletions
 
 
-def _fields(entry: CatalogManifests, seen: Observed) -> dict[str, object]:
+def _status_fields(entry: CatalogManifests, seen: Observed) -> dict[str, object]:
     """Returns the status fields with the Keystone ids of the service and of its endpoints."""
     rows = []
     for declared in entry.endpoints:

@@ -33,7 +33,8 @@ def decide(order: OrderRef, spec: KeystoneProjectSpec, plane: ControlPlane, seen
     live = manifests.live(children, seen)
     decision = _decide(order, spec, children, live, seen)
     if live is not None and live.deleting and spec.keeps_project and projects.is_deleted_with(live):
-        # Somebody else has deleted the child. K-ORC no longer updates the project, so the write needs no import.
+        # Someone else has deleted the Project object, so mark it as retained right away. No drift check is needed,
+        # because K-ORC no longer updates the project.
         return replace(decision, writes=(on_delete(live, retain=True), *decision.writes))
     return decision
 
@@ -52,17 +53,17 @@ def _decide(
     if live is not None and projects.is_import(live):
         return Decision(verdict=_imported_verdict(live))
 
-    state = provisioning.decide_probed(order, _project(order, spec, children), seen)
+    state = provisioning.decide_probed(order, _managed_project(order, spec, children), seen)
     if not state.ready or live is None:
-        note = f" {_fate(spec, live)}" if live is not None and spec.deletion_policy else ""
+        note = f" {_describe_deletion_effect(spec, live)}" if live is not None and spec.deletion_policy else ""
         return blocked(plane, state, note)
-    message = f"Project {name!r} exists in domain {plane.admin_domain!r}. {_fate(spec, live)}"
+    message = f"Project {name!r} exists in domain {plane.admin_domain!r}. {_describe_deletion_effect(spec, live)}"
     verdict = Verdict(type=reasons.PROJECT_READY, status=True, reason=reasons.PROVISIONED, message=message)
     status = KeystoneProjectStatus(project_id=live.status.id, project_name=name, domain_name=plane.admin_domain)
     return Decision(verdict=verdict, writes=state.writes, fields=status.model_dump(by_alias=True))
 
 
-def _fate(spec: KeystoneProjectSpec, live: Child) -> str:
+def _describe_deletion_effect(spec: KeystoneProjectSpec, live: Child) -> str:
     """Returns the sentence that says whether the project outlives the order."""
     if projects.is_retained(live) and spec.deletion_policy != "Delete":
         return "The project is kept when this order is deleted."
@@ -74,7 +75,7 @@ def _fate(spec: KeystoneProjectSpec, live: Child) -> str:
     return "Deleting this order deletes the project, unless another order is using the project at that time."
 
 
-def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) -> probing.ManagedResource:
+def _managed_project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) -> probing.ManagedResource:
     """Describes the Project, the probe that searches for its name first, and the claim on that name."""
     plane = children.plane
     name = spec.effective_name(order.name)
@@ -111,7 +112,9 @@ def _imported_verdict(live: Child) -> Verdict:
 
 def _reserved_verdict(plane: ControlPlane, name: str, *, would_be_deleted: bool) -> Verdict:
     remedy = "delete this order and create one with another projectName."
-    if would_be_deleted:  # the project has become the plane's admin project since
+    if would_be_deleted:
+        # The order created this project before it became the ControlPlane's admin project, so warn against deleting the
+        # order.
         remedy = (
             "this order created the project, and deleting the order would delete it. Either set deletionPolicy: Retain"
             " before you delete the order, or give the ControlPlane another admin project by changing"

@@ -31,11 +31,11 @@ _RECREATE = "Delete this order and create it again."
 def decide(order: OrderRef, named: AllowedProject, children: Manifests, seen: Observed) -> Decision:
     """Returns the order's condition, status and next writes. `named` has the name and the domain of its spec."""
     live = manifests.live(children, seen)
-    consent = _consent(order, named, children, live)
+    consent = _find_allowed_project(order, named, children, live)
     if refusal := _check_child(consent, live):
         return Decision(verdict=not_ready(reasons.PROJECT_READY, reasons.ERROR, refusal, REFRESH_SECONDS))
     if consent is None:
-        return Decision(verdict=_not_allowed(order, named, children))
+        return Decision(verdict=_not_allowed_verdict(order, named, children))
 
     probed = probing.ManagedResource(
         child=manifests.imported_project(children, consent.id),
@@ -53,16 +53,18 @@ def decide(order: OrderRef, named: AllowedProject, children: Manifests, seen: Ob
         return blocked(children.plane, state)
     if waiting := probing.wait_for_probe(of_domain, seen, probing.BEFORE_WRITE):
         return blocked(children.plane, waiting)
-    decision = _as_imported(live, of_domain, consent, seen)
+    decision = _report_imported_project(live, of_domain, consent, seen)
     return replace(decision, writes=(*decision.writes, *updates.without_probe(probed, seen, state).writes))
 
 
-def _consent(order: OrderRef, named: AllowedProject, children: Manifests, live: Child | None) -> AllowedProject | None:
+def _find_allowed_project(
+    order: OrderRef, named: AllowedProject, children: Manifests, live: Child | None
+) -> AllowedProject | None:
     """Returns the plane's entry for this name and domain. Of several, the entry with the child's id is preferred."""
     matches = [
         entry
         for entry in projects.allowed(children.plane, order)
-        if _is_same(entry.name, named.name) and _is_same(entry.domain_name, named.domain_name)
+        if _is_same_name(entry.name, named.name) and _is_same_name(entry.domain_name, named.domain_name)
     ]
     in_use = [entry for entry in matches if live is not None and entry.id == projects.imported_id(live)]
     return next(iter(in_use or matches), None)
@@ -87,7 +89,7 @@ def _check_child(consent: AllowedProject | None, live: Child | None) -> str:
     return ""
 
 
-def _not_allowed(order: OrderRef, named: AllowedProject, children: Manifests) -> Verdict:
+def _not_allowed_verdict(order: OrderRef, named: AllowedProject, children: Manifests) -> Verdict:
     plane = children.plane
     message = (
         f'ControlPlane {plane.key} does not allow the {named} for namespace "{order.namespace}" on {order.location}.'
@@ -114,7 +116,7 @@ def _import_once_checked(
         message = f"{probed.wording.subject} is being read from Keystone. {korc.quoted(probe)}"
         return ChildState(phase=Phase.WAITING, message=message, child=probe)
     else:
-        problem = _difference(probe, domain, consent)
+        problem = _describe_mismatch(probe, domain, consent)
     if problem:
         repeats = (
             *probing.repeat_if_stale(probed.probe, probe, seen),
@@ -138,16 +140,19 @@ def _decide_import(probed: probing.ManagedResource, consent: AllowedProject, see
     return replace(retry, message=f"{probed.wording.subject} ({consent.id}) was not found in Keystone. {retry.message}")
 
 
-def _as_imported(live: Child, of_domain: probing.ManagedResource, consent: AllowedProject, seen: Observed) -> Decision:
+def _report_imported_project(
+    live: Child, of_domain: probing.ManagedResource, consent: AllowedProject, seen: Observed
+) -> Decision:
     """Reports the project as K-ORC has last read it. While it cannot be used, K-ORC is made to read it again."""
     domain = of_domain.live_probe(seen)
-    difference = _difference(live, domain, consent)
-    # Keystone's spelling is reported, because some of its databases compare names exactly.
+    difference = _describe_mismatch(live, domain, consent)
+    # Report the name as Keystone spells it, because some Keystone databases compare names exactly.
     name = consent.name if difference else str(live.status.resource["name"])
     status = KeystoneProjectStatus(project_id=consent.id, project_name=name, domain_name=consent.domain_name)
     fields = status.model_dump(by_alias=True)
 
-    # A disabled project is reported first, because other orders keep using one that was only renamed.
+    # Report a disabled project ahead of a rename, because dependent orders keep using a project that is reported as
+    # renamed.
     if live.status.resource.get("enabled") is not True:
         reason = findings.DISABLED
         message = (
@@ -156,7 +161,7 @@ def _as_imported(live: Child, of_domain: probing.ManagedResource, consent: Allow
         ).rstrip()
     elif difference:
         reason = findings.CHANGED
-        has_its_name = _is_same(str(live.status.resource.get("name")), consent.name)
+        has_its_name = _is_same_name(str(live.status.resource.get("name")), consent.name)
         remedy = projects.ACCEPT_DOMAIN_RENAME if has_its_name else projects.ACCEPT_RENAME
         message = (
             f"{difference} If the project or its domain was renamed, the order resumes once the old name is restored."
@@ -177,11 +182,11 @@ def _as_imported(live: Child, of_domain: probing.ManagedResource, consent: Allow
     return Decision(verdict=verdict, writes=writes, fields=fields, linger=not korc.idle(live))
 
 
-def _difference(project: Child, domain: Child, consent: AllowedProject) -> str:
+def _describe_mismatch(project: Child, domain: Child, consent: AllowedProject) -> str:
     """Describes how an imported project differs from the consent in name or domain. Empty if it does not."""
     name = str(project.status.resource.get("name"))
-    if not _is_same(name, consent.name):
-        # The other name is left out, because the id may be that of another tenant's project.
+    if not _is_same_name(name, consent.name):
+        # Do not reveal the actual name, because the ID may belong to another tenant's project.
         return f"The project {consent.id} is not named {consent.name!r} in Keystone."
     if not domain.status.id:
         return f"Keystone has no domain {consent.domain_name!r}."
@@ -190,5 +195,5 @@ def _difference(project: Child, domain: Child, consent: AllowedProject) -> str:
     return ""
 
 
-def _is_same(name: str, other: str) -> bool:
+def _is_same_name(name: str, other: str) -> bool:
     return keystone_name_key(name) == keystone_name_key(other)

@@ -75,7 +75,8 @@ def claim(plane: ControlPlane, name: str) -> str:
 def reported_claim(ref: OrderRef, order: ObservedOrder, _plane: ControlPlane | None) -> str:
     """Returns the name of the Lease that claims the project in the order's status, if the status has one."""
     if order.spec.get("existing"):
-        return own_claim(ref, order)  # it claims no project, and the Lease only records its cluster
+        # An order for an existing project reserves no project name. Its Lease only records the order's cluster.
+        return own_claim(ref, order)
     status = KeystoneProjectStatus.model_validate(order.status)
     if not status.project_id:
         return ""

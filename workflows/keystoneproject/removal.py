@@ -28,14 +28,14 @@ def decide(inputs: StepInput, marks: OwnershipMarks, seen: Observed) -> RemovalD
     for child in seen.of_kind(KORC_PROJECT):
         if not marks.own(child.metadata) or projects.is_import(child):
             continue
-        if writes := _follow_policy(inputs, child, seen):
+        if writes := _apply_deletion_policy(inputs, child, seen):
             return RemovalDecision(
                 writes=writes, left=(f"{mention(reference_to(child))} to be updated with the deletion policy",)
             )
     return decide_removal(CHILDREN, marks, inputs.plane, seen, since=inputs.order.deleted)
 
 
-def _follow_policy(inputs: StepInput, child: Child, seen: Observed) -> tuple[Write, ...]:
+def _apply_deletion_policy(inputs: StepInput, child: Child, seen: Observed) -> tuple[Write, ...]:
     """Returns the writes that make the child's deletion do what the spec asks for."""
     spec = KeystoneProjectSpec.model_validate(inputs.order.spec)
     if not projects.is_retained(child):
@@ -43,7 +43,8 @@ def _follow_policy(inputs: StepInput, child: Child, seen: Observed) -> tuple[Wri
     if spec.keeps_project or spec.deletion_policy != "Delete" or inputs.plane is None:
         return ()
     if child.deleting or has_no_login(child):
-        return ()  # this removal has decided to leave the project
+        # The teardown has already detached the project to keep it in Keystone, so do not reverse that.
+        return ()
     is_this_orders = adoption.name_of(child) == spec.effective_name(inputs.ref.name)
     if not is_this_orders or not adoption.deletable(child, seen.ids) or projects.importers(child, seen):
         return ()

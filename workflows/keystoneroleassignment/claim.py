@@ -83,7 +83,8 @@ def own_leases(children: Manifests, seen: Observed) -> list[Child]:
 
 
 def _is_own(live: Child, children: Manifests) -> bool:
-    # Beside another plane, the same labels are those of an earlier order of this name.
+    # Check the namespace too: in another ControlPlane's namespace, the same labels belong to an earlier order with this
+    # name.
     return live.metadata.namespace == children.plane.namespace and children.marks.own(live.metadata)
 
 
@@ -95,7 +96,7 @@ def foreign_lease(children: Manifests, grant: Grant | None, seen: Observed) -> C
     leases = [live for live in seen.of_kind(LEASE) if live.metadata.name == name]
     if not leases:
         return None
-    # A creation time has whole seconds. Within a second, the versions show which Lease came first.
+    # Creation timestamps have one-second resolution, so break ties by resourceVersion.
     oldest = min(leases, key=lambda live: (live.metadata.creation_timestamp, int(live.metadata.resource_version)))
     return None if _is_own(oldest, children) else oldest
 
@@ -116,22 +117,23 @@ def taking(order: OrderRef, children: Manifests, grant: Grant, seen: Observed) -
         creation = write(WriteOperation.CREATE, {**wanted, "metadata": meta, "spec": spec})
         return (creation, write(WriteOperation.READ_BESIDE_PLANES, wanted)) if grant.to_group else (creation,)
     if live.spec.get("holderIdentity") != order.workflow_id:
-        return (patch(wanted, {"spec": spec}),)  # the order's cluster has got another name
+        # Update the Lease's holder, because the workflow ID changes when the order's cluster is renamed.
+        return (patch(wanted, {"spec": spec}),)
     return ()
 
 
 def releasing_others(children: Manifests, grant: Grant, seen: Observed) -> tuple[Write, ...]:
     """Releases the Lease of the order's former grant, after its role, actor or project has got a new id."""
     name = lease(children, grant)["metadata"]["name"]
-    return _releasing([live for live in own_leases(children, seen) if live.metadata.name != name])
+    return _delete_leases([live for live in own_leases(children, seen) if live.metadata.name != name])
 
 
 def releasing_all(children: Manifests, seen: Observed) -> tuple[Write, ...]:
     """Releases the order's Leases, after an order of another plane has come first."""
-    return _releasing(own_leases(children, seen))
+    return _delete_leases(own_leases(children, seen))
 
 
-def _releasing(leases: list[Child]) -> tuple[Write, ...]:
+def _delete_leases(leases: list[Child]) -> tuple[Write, ...]:
     return tuple(write(WriteOperation.DELETE, reference_to(live)) for live in leases)
 
 
@@ -144,7 +146,8 @@ def leaving_grant(children: Manifests, seen: Observed) -> tuple[Write, ...]:
     for child in seen.of_kind(KORC_ROLE_ASSIGNMENT):
         if not children.marks.sweeps(child.kind, child.metadata) or adoption.is_kept(child):
             continue
-        # With a login, K-ORC would grant the role again at this write, even if its owner has just revoked it.
+        # Remove the child's credential while detaching it. Otherwise, K-ORC would grant the role again, even if the
+        # owning order has just revoked it.
         writes.append(detach(child) if child.deleting else detach_without_login(child, _LEFT))
     for revoking in revocation.revocations(children.marks, seen):
         writes.append(write(WriteOperation.DELETE, revoking.child(PROBE)))
@@ -167,11 +170,11 @@ def decide_before_removal(
     is_detached = assignment is not None and adoption.is_kept(assignment)
 
     if is_revoked:
-        writes = _releasing(held)
+        writes = _delete_leases(held)
     elif spare or is_detached or foreign_lease(children, grant, seen):
-        writes = (*leaving_grant(children, seen), *_releasing(held))
+        writes = (*leaving_grant(children, seen), *_delete_leases(held))
     elif grant is not None and (former := _former_project(grant, children, seen)):
-        # K-ORC revokes the role on the new project only, so the revocation has to search the former project.
+        # K-ORC revokes the role only on the new project, so make the revocation check the previous project.
         writes = revocation.searching_on(assignment, former) if assignment else ()
     elif grant is not None:
         writes = taking(order, children, grant, seen)

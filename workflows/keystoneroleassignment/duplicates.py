@@ -45,7 +45,7 @@ def wanted_grant(ref: OrderRef, spec: KeystoneRoleAssignmentSpec) -> dict[Kind, 
 
 def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | None:
     """Refuses all but the oldest of the orders that have the same names for the actor, the project and the role."""
-    duplicates = [order for order in _same_role(inputs, siblings) if _same_actor(inputs, order)]
+    duplicates = [order for order in _orders_with_same_role(inputs, siblings) if _has_same_user_or_group(inputs, order)]
     if not duplicates:
         return None
     oldest = membership.first_in_line(duplicates)["metadata"]
@@ -65,7 +65,7 @@ def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | No
 
 def possible_sharers(inputs: StepInput, siblings: Sequence[Body]) -> set[str]:
     """Returns the names of the other orders that may have the same grant, and are not being deleted."""
-    metadata = (order["metadata"] for order in _same_role(inputs, siblings))
+    metadata = (order["metadata"] for order in _orders_with_same_role(inputs, siblings))
     return {meta["name"] for meta in metadata if not meta.get("deletionTimestamp")} - {inputs.ref.name}
 
 
@@ -87,20 +87,21 @@ def is_shared(order: OrderRef, children: Manifests, sharers: set[str], seen: Obs
     return False
 
 
-def _same_role(inputs: StepInput, siblings: Sequence[Body]) -> list[Body]:
+def _orders_with_same_role(inputs: StepInput, siblings: Sequence[Body]) -> list[Body]:
     """Returns the orders for the same role on the same project, for the same user or for any group."""
     role = keystone_name_key(inputs.order.spec["role"])
     return [order for order in siblings if keystone_name_key(order["spec"]["role"]) == role]
 
 
-def _same_actor(inputs: StepInput, sibling: Body) -> bool:
+def _has_same_user_or_group(inputs: StepInput, sibling: Body) -> bool:
     """True if both orders name the same user, or the same group."""
     own_group = group_of(inputs.order.spec, inputs.admitted_plane)
     other_group = group_of(sibling["spec"], inputs.admitted_plane)
     if own_group is None or other_group is None:
-        return True  # siblings have the same `userRef`
+        # The orders are for a user, and `siblings` contains only orders with the same `userRef`.
+        return True
     if group_key(own_group) == group_key(other_group):
         return True
-    # An earlier release may have granted the role for two names of one group. The older order then takes the Lease.
+    # Compare the IDs too, because an earlier release may have granted the role under two names of the same group.
     own_id = inputs.order.status.get("groupID")
     return own_id is not None and own_id == (sibling.get("status") or {}).get("groupID")

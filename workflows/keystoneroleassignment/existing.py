@@ -60,9 +60,8 @@ def decide_ungranted(assignment: Body, described: str, children: Manifests, seen
             repeat = probing.repeat_if_stale(probe, live, seen)
             return ChildState(phase=Phase.COLLISION, message=_describe_collision(described), writes=repeat)
         case ResourceGone(proved) if korc.age(proved, seen.now) > 2 * lookup.TRUST:
-            return LookupPending(
-                message, (write(WriteOperation.DELETE, probe),)
-            ).state()  # the order was interrupted after the proof
+            # The result is too old to trust because the reconciliation was interrupted, so repeat the probe.
+            return LookupPending(message, (write(WriteOperation.DELETE, probe),)).state()
         case _:
             return ChildState(phase=Phase.READY)
 

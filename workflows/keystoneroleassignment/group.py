@@ -42,21 +42,21 @@ def decide_group(group: Group, assignment: Body, children: Manifests, seen: Obse
     domain = manifests.domain(children, group)
     state = decide_child(domain, children.marks, seen)
     state = role_assignment.repeat_if_lost(state, domain, assignment, children.marks, seen) or state
-    state = _as_named(state, group.domain_name, f"domain {group.domain_name!r}")
+    state = _check_imported_name(state, group.domain_name, f"domain {group.domain_name!r}")
     if not state.ready:
         return state
 
     imported = manifests.group(children, group)
     state = decide_child(imported, children.marks, seen, {"domainID": domain})
     state = role_assignment.repeat_if_lost(state, imported, assignment, children.marks, seen) or state
-    state = _as_named(state, group.name, str(group))
+    state = _check_imported_name(state, group.name, str(group))
     if not state.ready or state.child is None:
         return state
 
     live = seen.of(assignment)
     is_gone = live is not None and _NO_SUCH_GROUP in korc.latest_message(live)
     if is_gone and not korc.just_fetched(state.child, seen.now):
-        # K-ORC would try the former id forever, also if the group is created again.
+        # Recreate the Group import, because K-ORC would keep using the old ID even after the group is created again.
         message = f"The {group} was deleted in Keystone before the role was assigned. Looking up the group again."
         return ChildState(phase=Phase.WAITING, message=message, writes=(write(WriteOperation.DELETE, imported),))
     return state
@@ -73,7 +73,7 @@ def imports_another(group: Group, children: Manifests, seen: Observed) -> bool:
     return False
 
 
-def _as_named(state: ChildState, name: str, described: str) -> ChildState:
+def _check_imported_name(state: ChildState, name: str, described: str) -> ChildState:
     """Checks the `state` of the import of a group or domain against the ordered `name`. Returns the state to report.
 
     If the import has found nothing, the state gets a clearer message. If the name that it has found differs from `name`
@@ -82,7 +82,7 @@ def _as_named(state: ChildState, name: str, described: str) -> ChildState:
     if state.child is None or state.writes:
         return state
     if korc.pending_external(state.child):
-        # K-ORC takes a failed search for an empty one.
+        # Mention both causes, because K-ORC reports a failed search as an empty result.
         message = f"Keystone has no {described}, or the lookup failed. The order resumes once it is found."
         return replace(state, message=message)
     reported_name = state.child.status.resource.get("name", "")

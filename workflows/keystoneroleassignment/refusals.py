@@ -57,7 +57,8 @@ def _group_not_allowed(inputs: StepInput) -> Verdict | None:
     if allowed:
         message += f" Allowed: {', '.join(map(str, allowed))}."
     else:
-        # The API server drops an unknown field without a trace, and the worker may not read definitions.
+        # We cannot tell whether the field was never set or was pruned, because the worker has no permission to read
+        # CRDs.
         message += (
             " The namespace assignment has no allowedGroups. CobaltCore's ControlPlane CRD drops that field, so no"
             " group can be allowed on a cluster with that CRD."
@@ -68,10 +69,10 @@ def _group_not_allowed(inputs: StepInput) -> Verdict | None:
 def check_order(inputs: StepInput, references: References) -> Verdict | None:
     """Refuses an order whose user or project is not ready, or whose role is too long."""
     refused = membership.check_references(reasons.ASSIGNMENT_READY, inputs, references)
-    return refused or _too_long(inputs.order.spec["role"])
+    return refused or _check_role_length(inputs.order.spec["role"])
 
 
-def _too_long(role: str) -> Verdict | None:
+def _check_role_length(role: str) -> Verdict | None:
     if len(role) <= LONGEST_ROLE:
         return None
     message = f"spec.role has {len(role)} characters, but K-ORC accepts at most {LONGEST_ROLE}; order another role."

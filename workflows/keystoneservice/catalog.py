@@ -41,13 +41,13 @@ def decide_catalog(
         return CATALOG_CONDITION.when_undeclared(sweep)
     entry = manifests.entry(order, catalog)
     if former:
-        return CATALOG_CONDITION.while_replacing(sweep, former, _status(entry, seen, with_ids=False))
+        return CATALOG_CONDITION.while_replacing(sweep, former, _catalog_status(entry, seen, with_ids=False))
 
     service = _decide_service(order, entry, seen)
     states = [service, *decide_endpoints(entry, service, seen)]
     decision = decide_condition(entry, states, sweep, seen, reasons.CATALOG_READY, _REASONS)
     has_own_service = seen.of(entry.service) is not None and service.phase is not Phase.REFUSED
-    return replace(decision, fields={"catalog": _status(entry, seen, with_ids=has_own_service)})
+    return replace(decision, fields={"catalog": _catalog_status(entry, seen, with_ids=has_own_service)})
 
 
 def name_other_services(registered: Decision, others: Sequence[Child]) -> Decision:
@@ -74,7 +74,7 @@ def _decide_service(order: ServiceOrder, entry: CatalogManifests, seen: Observed
     return provisioning.decide_probed(order.ref, probed, seen)
 
 
-def _status(entry: CatalogManifests, seen: Observed, *, with_ids: bool) -> dict[str, object]:
+def _catalog_status(entry: CatalogManifests, seen: Observed, *, with_ids: bool) -> dict[str, object]:
     """Builds `status.catalog`, with one row for each declared interface. Unknown ids are empty."""
     endpoints = []
     for declared in entry.endpoints:

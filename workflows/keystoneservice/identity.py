@@ -31,7 +31,8 @@ from workflows.reconcile.observed import Body, Observed
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import StepInput
 
-# The suffixes of the children that are removed together. One that ends in `-` or `-v` stands for all that begin so.
+# Each tuple lists the name suffixes of children that are removed together. An entry that ends in `-` or `-v` matches
+# every suffix that starts with it.
 _WITH_SERVICE = ("service", "endpoint-", "region-ep-")
 _WITH_USER = ("user", STEM, "assign-", CREDENTIAL, VALUE, LOGIN)
 _WITH_PROJECT = ("project", *_WITH_USER)
@@ -51,7 +52,7 @@ class FormerIdentity:
 
 
 @dataclass(frozen=True, kw_only=True)
-class _Claimed:
+class _ClaimedKinds:
     """What the order's claims show about a child whose name differs from the spec.
 
     kinds_named_now      the kinds, such as User, for which the order has claimed the name that the child has now. The
@@ -64,7 +65,7 @@ class _Claimed:
     kinds_named_in_spec: Collection[Kind]
 
 
-_AS_IF_NEVER_EDITED = _Claimed(
+_AS_IF_NEVER_EDITED = _ClaimedKinds(
     kinds_named_now=(KORC_SERVICE, KORC_USER, KORC_PROJECT, KORC_DOMAIN), kinds_named_in_spec=()
 )
 """Stands in for the real claims, so that every child whose name differs from the spec counts as a former one."""
@@ -79,11 +80,11 @@ def former_identity(
     """
     if block is None:
         return FormerIdentity()
-    claimed = _Claimed(
+    claimed = _ClaimedKinds(
         kinds_named_now=[kind for name, kind in _live_claims(order, block, seen).items() if name in claims],
-        kinds_named_in_spec=_declared_and_claimed(order, block, claims),
+        kinds_named_in_spec=_kinds_claimed_for_spec(order, block, claims),
     )
-    return _former(order, block, claimed, seen)
+    return _find_former_identity(order, block, claimed, seen)
 
 
 def may_have_former_identity(order: ServiceOrder, block: Catalog | Account | None, seen: Observed) -> bool:
@@ -93,7 +94,7 @@ def may_have_former_identity(order: ServiceOrder, block: Catalog | Account | Non
     """
     if block is None:
         return False
-    return bool(_former(order, block, _AS_IF_NEVER_EDITED, seen).names)
+    return bool(_find_former_identity(order, block, _AS_IF_NEVER_EDITED, seen).names)
 
 
 def deciding_claims(order: ServiceOrder, block: Catalog | Account | None, seen: Observed) -> tuple[str, ...]:
@@ -167,13 +168,15 @@ def resource_of(spec: dict[str, Any]) -> dict[str, Any]:
     return spec.get("resource") or imported.get("filter") or {}
 
 
-def _former(order: ServiceOrder, block: Catalog | Account, claimed: _Claimed, seen: Observed) -> FormerIdentity:
+def _find_former_identity(
+    order: ServiceOrder, block: Catalog | Account, claimed: _ClaimedKinds, seen: Observed
+) -> FormerIdentity:
     if isinstance(block, Catalog):
         return _former_service(order, block, claimed, seen)
     return _former_account(order, block, claimed, seen)
 
 
-def _former_service(order: ServiceOrder, catalog: Catalog, claimed: _Claimed, seen: Observed) -> FormerIdentity:
+def _former_service(order: ServiceOrder, catalog: Catalog, claimed: _ClaimedKinds, seen: Observed) -> FormerIdentity:
     """Returns the Service and its endpoints if the order has made it under another name or type."""
     service = order.children.own(KORC_SERVICE, "service", seen)
     if service is None:
@@ -182,14 +185,17 @@ def _former_service(order: ServiceOrder, catalog: Catalog, claimed: _Claimed, se
     if live.get("type") == catalog.service_type and live.get("name") == catalog.effective_name(order.ref.name):
         return FormerIdentity()
     if "name" in live and KORC_SERVICE not in claimed.kinds_named_now:
-        return FormerIdentity()  # it was edited, or comes from CobaltCore
+        # The order never claimed this name, so the Service was edited manually or created by CobaltCore. Do not remove
+        # it.
+        return FormerIdentity()
     if "name" not in live and KORC_SERVICE in claimed.kinds_named_in_spec:
-        return FormerIdentity()  # it is about to get the declared name
+        # The Service still has its temporary name and is about to get the name in the spec, so keep it.
+        return FormerIdentity()
     description = f"service {live.get('name', '')!r} of type {live.get('type')!r}"
-    return FormerIdentity(_names(order, _WITH_SERVICE, seen), description)
+    return FormerIdentity(_child_names_with_suffixes(order, _WITH_SERVICE, seen), description)
 
 
-def _former_account(order: ServiceOrder, account: Account, claimed: _Claimed, seen: Observed) -> FormerIdentity:
+def _former_account(order: ServiceOrder, account: Account, claimed: _ClaimedKinds, seen: Observed) -> FormerIdentity:
     """Returns the account's children that were made for another domain, project or user than the spec has now.
 
     A User refers to its Project, and both refer to their Domain. So a former domain takes project and user with it, and
@@ -198,20 +204,24 @@ def _former_account(order: ServiceOrder, account: Account, claimed: _Claimed, se
     project = order.children.own(KORC_PROJECT, "project", seen)
     user = order.children.own(KORC_USER, "user", seen)
 
-    # A child can be in another domain than the spec's because somebody has edited it, or because CobaltCore made it.
-    # It must not be removed for that. Only the claims prove that the spec has changed, because each covers a name in
-    # one domain: the order still holds one for an existing child, and none yet for the names in its spec.
+    # A different domain alone does not justify removing a child, because a manual edit or CobaltCore can also cause
+    # that. The spec has changed only if the order has a claim for an existing child, but none for the names in the
+    # spec.
     spec_has_moved = bool(claimed.kinds_named_now) and not claimed.kinds_named_in_spec
     if spec_has_moved:
         domain = _describe_former_domain(order, account, seen)
         if domain:
-            return FormerIdentity(_names(order, _WITH_DOMAIN, seen), ", ".join([domain, *_describe(project, user)]))
+            return FormerIdentity(
+                _child_names_with_suffixes(order, _WITH_DOMAIN, seen), ", ".join([domain, *_describe(project, user)])
+            )
 
-    if project is not None and _is_former(project, manifests.project(order, account), claimed):
-        return FormerIdentity(_names(order, _WITH_PROJECT, seen), ", ".join(_describe(project, user)))
+    if project is not None and _is_from_earlier_spec(project, manifests.project(order, account), claimed):
+        return FormerIdentity(
+            _child_names_with_suffixes(order, _WITH_PROJECT, seen), ", ".join(_describe(project, user))
+        )
 
-    if user is not None and _is_former(user, manifests.user(order, account, 1, None), claimed):
-        return FormerIdentity(_names(order, _WITH_USER, seen), ", ".join(_describe(user)))
+    if user is not None and _is_from_earlier_spec(user, manifests.user(order, account, 1, None), claimed):
+        return FormerIdentity(_child_names_with_suffixes(order, _WITH_USER, seen), ", ".join(_describe(user)))
 
     return FormerIdentity()
 
@@ -222,49 +232,62 @@ def _describe_former_domain(order: ServiceOrder, account: Account, seen: Observe
     They refer either to the plane's import of its admin domain, or to an import that the order has made for itself.
     """
     plane = order.plane
-    if not account.domain_name:  # the spec means the plane's admin domain
+    if not account.domain_name:
+        # Without `domainName`, the spec refers to the ControlPlane's admin domain.
         uses_own_import = domain_in_use(order, seen) == order.children.name("domain")
         return "a separately imported domain" if uses_own_import else ""
 
     own_import = order.children.own(KORC_DOMAIN, "domain", seen)
-    if own_import is not None and _is_former(own_import, manifests.domain_import(order, account), _AS_IF_NEVER_EDITED):
-        return _describe(own_import)[0]  # the spec has moved from one named domain to another
+    if own_import is not None and _is_from_earlier_spec(
+        own_import, manifests.domain_import(order, account), _AS_IF_NEVER_EDITED
+    ):
+        # `domainName` has changed from one explicit domain to another.
+        return _describe(own_import)[0]
     if domain_in_use(order, seen) == plane.domain_handle and account.domain_name != plane.admin_domain:
-        return f"domain {plane.admin_domain!r}"  # the spec has moved from the admin domain to another
+        # `domainName` has changed from the admin domain to a different one.
+        return f"domain {plane.admin_domain!r}"
     return ""
 
 
-def _is_former(live: Child, wanted: Body, claimed: _Claimed) -> bool:
+def _is_from_earlier_spec(live: Child, wanted: Body, claimed: _ClaimedKinds) -> bool:
     """True if the child `live` was made for an earlier spec, so that it has to be removed before `wanted` is created.
 
     It is False for a child that matches `wanted`, and for one that was only edited and is corrected in place.
     """
     if live.spec.get("managementPolicy", "managed") != wanted["spec"]["managementPolicy"]:
-        return True  # `project.create` has changed
+        # `project.create` has changed, and K-ORC cannot switch an object between managed and imported.
+        return True
     if live.kind in claimed.kinds_named_in_spec:
-        return False  # the order has claimed the name in the spec, so another name is an edit, which is corrected
-    name = _name(live)
+        # The order has claimed the name in the spec, so a different name is a manual edit that is corrected in place.
+        return False
+    name = _resource_name(live)
     wanted_key = keystone_name_key(resource_of(wanted["spec"])["name"])
     if keystone_name_key(name) == wanted_key:
-        return False  # Keystone ignores case and accents
+        # The names are equal in Keystone, which ignores case and accents.
+        return False
     if "import" in live.spec:
-        # Imports have no claims. One is a former one if it has also found a resource of another name. If it has found
-        # the wanted resource or nothing, its filter was only edited.
+        # Imports have no claims, so check what the import has found. It belongs to an earlier spec only if it resolved
+        # to a resource with a different name.
         name_in_keystone = str(live.status.resource.get("name") or "")
         return bool(live.status.id) and keystone_name_key(name_in_keystone) != wanted_key
     if not name:
-        return True  # it still has a placeholder or no name, and the order has not claimed the name in the spec for it
-    return live.kind in claimed.kinds_named_now  # without that claim, the child was edited or comes from CobaltCore
+        # The child has no real name yet and the order has not claimed the name in the spec, so the child belongs to an
+        # earlier spec.
+        return True
+    # Remove the child only if the order claimed its current name. Otherwise, it was edited manually or created by
+    # CobaltCore.
+    return live.kind in claimed.kinds_named_now
 
 
-def _declared_and_claimed(order: ServiceOrder, block: Catalog | Account, claims: frozenset[str]) -> list[Kind]:
+def _kinds_claimed_for_spec(order: ServiceOrder, block: Catalog | Account, claims: frozenset[str]) -> list[Kind]:
     """Returns the kinds of the block's children for whose declared name the order holds a claim."""
     if isinstance(block, Catalog):
         return [] if claims.isdisjoint(_service_claims(order, block)) else [KORC_SERVICE]
     kinds = []
     if manifests.user_claim(order, block) in claims:
         kinds.append(KORC_USER)
-    if block.project.create and manifests.project_claim(order, block) in claims:  # an import is never claimed
+    # An order claims a project name only if it creates the project.
+    if block.project.create and manifests.project_claim(order, block) in claims:
         kinds.append(KORC_PROJECT)
     return kinds
 
@@ -274,7 +297,10 @@ def _live_claims(order: ServiceOrder, block: Catalog | Account, seen: Observed) 
     if isinstance(block, Account):
         domain = _live_domain(order, seen)
         children = _user_and_project(order, seen)
-        return {claim_name(order.plane.key, child.kind.kind, domain, _name(child)): child.kind for child in children}
+        return {
+            claim_name(order.plane.key, child.kind.kind, domain, _resource_name(child)): child.kind
+            for child in children
+        }
 
     service = order.children.own(KORC_SERVICE, "service", seen)
     if service is None:
@@ -295,7 +321,7 @@ def _live_domain(order: ServiceOrder, seen: Observed) -> str:
     own_import = order.children.own(KORC_DOMAIN, "domain", seen)
     if own_import is None or domain_in_use(order, seen) != own_import.metadata.name:
         return order.plane.admin_domain
-    return _name(own_import) or order.plane.admin_domain
+    return _resource_name(own_import) or order.plane.admin_domain
 
 
 def _user_and_project(order: ServiceOrder, seen: Observed) -> list[Child]:
@@ -311,16 +337,16 @@ def _identifying_fields(child: Child) -> dict[str, Any]:
     return fields
 
 
-def _name(child: Child) -> str:
+def _resource_name(child: Child) -> str:
     return str(_identifying_fields(child).get("name") or "")
 
 
 def _describe(*children: Child | None) -> list[str]:
     """Names each existing child for a message, such as `user 'nova'`."""
-    return [f"{child.kind.kind.lower()} {_name(child)!r}" for child in children if child is not None]
+    return [f"{child.kind.kind.lower()} {_resource_name(child)!r}" for child in children if child is not None]
 
 
-def _names(order: ServiceOrder, suffixes: tuple[str, ...], seen: Observed) -> frozenset[str]:
+def _child_names_with_suffixes(order: ServiceOrder, suffixes: tuple[str, ...], seen: Observed) -> frozenset[str]:
     """Returns the names of the order's existing children that have one of these suffixes."""
     whole_names = {order.children.name(suffix) for suffix in suffixes}
     beginnings = tuple(name for name in whole_names if name.endswith(("-", "-v")))

@@ -23,12 +23,14 @@ def is_metadata_deferred(order: ServiceOrder, seen: Observed) -> bool:
     since.
     """
     if order.explicit.labels or order.explicit.annotations:
-        return False  # those releases had no such fields, so the order has been edited
+        # Earlier releases had no `spec.secret` labels or annotations, so the order has been edited since the upgrade.
+        return False
     source = seen.of(delivery.source_secret(order))
     digest = order.inherited.digest
     if source is None or not digest:
         return False
-    # Only earlier releases set `blockOwnerDeletion`. The write that clears it adds the annotation.
+    # `blockOwnerDeletion` identifies a Secret from an earlier release. The write that clears it adds the `DEFERRED`
+    # annotation instead.
     if any(owner.get("controller") and owner.get("blockOwnerDeletion") for owner in source.metadata.owner_references):
         return True
     return source.metadata.annotations.get(DEFERRED) == digest

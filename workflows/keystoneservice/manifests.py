@@ -82,11 +82,13 @@ class ServiceOrder:
 
 def prefix(order: OrderRef) -> str:
     """Returns the start of the children's names, such as `nova-1a2b3c4d-registration-`."""
-    # Unlike that of other kinds, the hash has no cluster, because KeystoneServices exist on only one.
+    # Unlike other kinds, the hash omits the cluster name, because KeystoneServices exist only on the management
+    # cluster.
     return f"{order.name}-{_short_hash(order.key)}-registration-"
 
 
-@lru_cache(maxsize=1024)  # every decision builds the same names
+# Cache the hashes, because every decision builds the same object names.
+@lru_cache(maxsize=1024)
 def _short_hash(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:8]
 
@@ -99,7 +101,7 @@ def labels(order: OrderRef) -> dict[str, str]:
 
 def marks(order: OrderRef, uid: str) -> OwnershipMarks:
     """Returns the labels and names by which an object is recognised as a child of the order."""
-    # The delivered Secret has this name and these labels too. It is no child, because External Secrets removes it.
+    # List only the ExternalSecret. The delivered Secret has the same name and labels, but External Secrets owns it.
     also = ((EXTERNAL_SECRET, delivered_name(order)),)
     return OwnershipMarks(labels=labels(order), prefix=prefix(order), also=also, owner=uid)
 
@@ -115,7 +117,8 @@ def metadata(order: ServiceOrder, name: str, namespace: str, annotations: dict[s
 
 def _owners(order: ServiceOrder, namespace: str) -> list[Body]:
     if namespace != order.ref.namespace:
-        return []  # an owner reference cannot cross namespaces
+        # Kubernetes does not allow owner references across namespaces.
+        return []
     return owners("KeystoneService", namespace, order.ref.name, order.uid, order.namespace_uid)
 
 
@@ -144,8 +147,9 @@ def domain_import(order: ServiceOrder, account: Account) -> Body:
 def domain_handle(order: ServiceOrder, account: Account) -> str:
     """Returns the name of the K-ORC Domain that the Project and the User refer to."""
     if order.domain_in_use:
-        return order.domain_in_use  # K-ORC never changes a reference
-    # Keystone may treat another spelling as the same domain, but a redundant import is harmless.
+        # Keep the Domain that is already in use, because K-ORC does not allow a reference to change.
+        return order.domain_in_use
+    # An exact comparison is enough: another spelling of the admin domain only causes a harmless extra import.
     if account.effective_domain(order.plane) == order.plane.admin_domain:
         return order.plane.domain_handle
     return order.children.name("domain")
@@ -153,18 +157,18 @@ def domain_handle(order: ServiceOrder, account: Account) -> str:
 
 def project_probe(order: ServiceOrder, account: Account) -> Body:
     """Builds the import that shows whether the name of a project that is to be created is taken."""
-    return imported(order.children, KORC_PROJECT, "project-probe", _project(order, account))
+    return imported(order.children, KORC_PROJECT, "project-probe", _project_fields(order, account))
 
 
 def project(order: ServiceOrder, account: Account) -> Body:
     """Builds a managed Project for `create: true`. Otherwise it builds an import, which never deletes the project."""
     if account.project.create:
-        return managed(order.children, KORC_PROJECT, "project", _project(order, account))
-    return imported(order.children, KORC_PROJECT, "project", _project(order, account))
+        return managed(order.children, KORC_PROJECT, "project", _project_fields(order, account))
+    return imported(order.children, KORC_PROJECT, "project", _project_fields(order, account))
 
 
 def user_probe(order: ServiceOrder, account: Account) -> Body:
-    return imported(order.children, KORC_USER, "user-probe", _user(order, account))
+    return imported(order.children, KORC_USER, "user-probe", _user_fields(order, account))
 
 
 def user_reference(order: ServiceOrder) -> Body:
@@ -178,7 +182,7 @@ def user(order: ServiceOrder, account: Account, generation: int, annotation: str
     annotation  the value for `passwords.GENERATION`; with None, the manifest does not set it
     """
     resource = {
-        **_user(order, account),
+        **_user_fields(order, account),
         "defaultProjectRef": order.children.name("project"),
         "passwordRef": order.children.name(f"{STEM}{generation}"),
     }
@@ -227,9 +231,9 @@ def assignment(order: ServiceOrder, role: str) -> Body:
     return managed(children, KORC_ROLE_ASSIGNMENT, f"assign-{slug}", resource)
 
 
-def _project(order: ServiceOrder, account: Account) -> Body:
+def _project_fields(order: ServiceOrder, account: Account) -> Body:
     return {"name": account.project.name, "domainRef": domain_handle(order, account)}
 
 
-def _user(order: ServiceOrder, account: Account) -> Body:
+def _user_fields(order: ServiceOrder, account: Account) -> Body:
     return {"name": account.effective_user(order.ref.name), "domainRef": domain_handle(order, account)}

@@ -7,11 +7,11 @@ from workflows.keystone import child
 CATALOG_READY = "CatalogReady"
 ACCOUNT_READY = "AccountReady"
 
-# Either block
+# Reasons for both conditions
 NAMESPACE_NOT_ALLOWED = "NamespaceNotAllowed"
 PROBING = child.PROBING
 
-# CatalogReady
+# Reasons for CatalogReady
 CATALOG_NOT_DECLARED = "CatalogNotDeclared"
 CATALOG_REGISTERED = "CatalogRegistered"
 SERVICE_COLLISION = "ServiceCollision"
@@ -20,7 +20,7 @@ LIMITS_NOT_SERVED = "RegisteredLimitsNotServed"
 CATALOG_FAILED = "CatalogFailed"
 CATALOG_ERROR = "CatalogError"
 
-# AccountReady
+# Reasons for AccountReady
 ACCOUNT_NOT_DECLARED = "AccountNotDeclared"
 ACCOUNT_PROVISIONED = "AccountProvisioned"
 ACCOUNT_COLLISION = "ServiceAccountCollision"

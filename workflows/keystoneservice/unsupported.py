@@ -47,18 +47,22 @@ def could_make(child: Child, prefix: str) -> bool:
     suffix = child.metadata.name.removeprefix(prefix)
     resource = child.spec.get("resource") or {}
     if child.kind not in _SUFFIXES:
-        return True  # the objects of the delivery are only ever read by their names
+        # The PushSecret and the ExternalSecret are read only by their expected names, so they always match.
+        return True
     if suffix.endswith(PROBE):
         return True
     if not re.fullmatch(_SUFFIXES[child.kind], suffix):
         return False
     if child.kind == kinds.KORC_ROLE_ASSIGNMENT:
-        # A group, another user, and a domain, the system or another project as the scope all fail this test.
+        # c5c3-orders assigns roles only to the order's own user on its own project, never to a group, a domain or the
+        # system.
         return resource.get("userRef") == f"{prefix}user" and resource.get("projectRef") == f"{prefix}project"
     if child.kind == kinds.KORC_ENDPOINT:
         return resource.get("serviceRef") == f"{prefix}service"
     if child.kind in (kinds.KORC_ROLE, kinds.KORC_DOMAIN, kinds.KORC_REGION):
-        return "import" in child.spec  # deleting a managed one would delete the resource in Keystone
+        # c5c3-orders only imports these kinds. A managed object must be kept, because deleting it would delete the
+        # Keystone resource.
+        return "import" in child.spec
     return True
 
 

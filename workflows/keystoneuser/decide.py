@@ -98,33 +98,34 @@ def decide(order: UserOrder, find_delay: FindDelay, seen: Observed) -> Decision:
     generation = wanted.lowest
     delay = None
     if live is not None and wanted.highest > generation:
-        # An expired password does not wait: nothing can use it, and its delivery is no longer repaired.
+        # Never delay the rotation of an expired password, because no workload can use it anyway.
         if not passwords.has_expired(live, seen.now):
             delay = find_delay(live, seen)
         if delay is None:
             generation = wanted.highest
 
-    user = provisioning.decide_probed(order.inputs.ref, _user(order, generation), seen)
+    user = provisioning.decide_probed(order.inputs.ref, _managed_user(order, generation), seen)
     applied = passwords.decide_applied(order.inputs.ref, children, generation, live, seen.now)
     secret = ChildState(phase=Phase.READY)
     if passwords.needs_secret(user, live, applied):
         secret = passwords.decide_secret(children, generation, live, seen)
 
     writes = secret.writes
-    if secret.ready or not applies(user):  # the User refers only to a password that exists
+    # Apply the User only after its password Secret exists.
+    if secret.ready or not applies(user):
         writes += user.writes
     if delay:
         writes += delay.writes
     writes += passwords.tidy_secrets(children, generation, user, applied, order.delivered, seen)
 
-    status = _status(order, live, seen)
+    status = _user_status(order, live, seen)
     if live is not None and passwords.keeps_refusing(children, live, seen) and not adoption.declares_disabled(live):
-        # This has a reason of its own, because the old password still works and other orders can go on using it.
-        decision = _rotation_refused(live, status)
+        # Report a separate reason, so that dependent orders know that the old password still works.
+        decision = _report_rejected_rotation(live, status)
     elif blocker := blocking([secret, user, applied]):
         decision = blocked(reasons.USER_READY, children.plane, blocker, _REASONS)
     else:
-        decision = _provisioned(order, status, delay, seen)
+        decision = _report_provisioned(order, status, delay, seen)
     return replace(decision, writes=writes, fields=status.model_dump(mode="json", by_alias=True))
 
 
@@ -147,7 +148,7 @@ def _may_log_in(user: Child | None, seen: Observed) -> bool:
     return not adoption.declares_disabled(user) and not passwords.has_expired(user, seen.now)
 
 
-def _user(order: UserOrder, generation: int) -> probing.ManagedResource:
+def _managed_user(order: UserOrder, generation: int) -> probing.ManagedResource:
     children = order.children
     return probing.ManagedResource(
         child=manifests.user(children, order.name, generation),
@@ -168,8 +169,9 @@ def _user(order: UserOrder, generation: int) -> probing.ManagedResource:
     )
 
 
-def _status(order: UserOrder, live: Child | None, seen: Observed) -> KeystoneUserStatus:
-    generation = order.status.password_generation  # it changes only once Keystone has the next password
+def _user_status(order: UserOrder, live: Child | None, seen: Observed) -> KeystoneUserStatus:
+    # Keep the reported generation until K-ORC has set the next password in Keystone.
+    generation = order.status.password_generation
     if live is not None and passwords.is_applied(order.children, live, passwords.generation_of(live)):
         generation = passwords.generation_of(live)
     last_rotation = schedule.last_rotation(order.children, order.status, seen)
@@ -182,7 +184,7 @@ def _status(order: UserOrder, live: Child | None, seen: Observed) -> KeystoneUse
     )
 
 
-def _rotation_refused(user: Child, status: KeystoneUserStatus) -> Decision:
+def _report_rejected_rotation(user: Child, status: KeystoneUserStatus) -> Decision:
     message = (
         f"Keystone keeps rejecting the new password (generation {passwords.generation_of(user)}). The current password"
         f" (generation {status.password_generation}) stays valid meanwhile. {korc.quoted(user)}"
@@ -190,7 +192,7 @@ def _rotation_refused(user: Child, status: KeystoneUserStatus) -> Decision:
     return Decision(verdict=not_ready(reasons.USER_READY, reasons.ROTATION_REFUSED, message))
 
 
-def _provisioned(
+def _report_provisioned(
     order: UserOrder, status: KeystoneUserStatus, delay: schedule.RotationDelay | None, seen: Observed
 ) -> Decision:
     cause = "requested" if order.wanted(seen).requested else "scheduled"

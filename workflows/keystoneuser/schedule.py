@@ -62,7 +62,8 @@ def wanted_generation(
 ) -> WantedGeneration:
     """Returns the generation that the password is to have, from the spec, a request of `rotate`, and the schedule."""
     user = children.own(KORC_USER, "user", seen)
-    if user is None:  # a User that is made again continues the count
+    if user is None:
+        # Start from the generation in the status, so that a recreated User does not go back to generation 1.
         return WantedGeneration(max(spec.password_generation, status.password_generation or 1))
 
     current = passwords.generation_of(user)
@@ -97,11 +98,11 @@ def delay(
         until = f'KeystoneApplicationCredential(s) {names} in namespace "{namespace}" are deleted'
         return RotationDelay(f"{until}, because revoking them requires the current password", FROZEN_SECONDS)
     if isinstance(delivery, Verdict):
-        return _until_delivered(delivery)
+        return _delay_until_delivered(delivery)
     verdict = decide_delivery(delivery, seen).verdict
     if not verdict.status:
-        return _until_delivered(verdict)
-    return until_writable(unwritable) or _until_pushed_again(delivery, user, seen)
+        return _delay_until_delivered(verdict)
+    return until_writable(unwritable) or _delay_until_pushed_again(delivery, user, seen)
 
 
 def until_writable(unwritable: str) -> RotationDelay | None:
@@ -111,11 +112,11 @@ def until_writable(unwritable: str) -> RotationDelay | None:
     return RotationDelay(f"the next password can be delivered. {unwritable.removesuffix('.')}", FROZEN_SECONDS)
 
 
-def _until_delivered(verdict: Verdict) -> RotationDelay:
+def _delay_until_delivered(verdict: Verdict) -> RotationDelay:
     return RotationDelay(f"the current password is delivered ({verdict.reason})", verdict.requeue_after or WAIT_SECONDS)
 
 
-def _until_pushed_again(delivery: Delivery, user: Child, seen: Observed) -> RotationDelay | None:
+def _delay_until_pushed_again(delivery: Delivery, user: Child, seen: Observed) -> RotationDelay | None:
     """Delays the rotation until the current password has been pushed to OpenBao once more. Returns None after that.
 
     This shows that OpenBao could take the next password. The PushSecret's `Ready` does not, as it may predate an
@@ -144,7 +145,7 @@ def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Observe
     if passwords.is_applied(children, user, current):
         return seen.now
 
-    # While K-ORC applies the next password, the status has the time at which that rotation began.
+    # While K-ORC applies the next password, report when the rotation started, which is when its Secret was created.
     secret = seen.of(passwords.secret(children, current))
     if reported is None or secret is None:
         return reported

@@ -56,7 +56,7 @@ def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequenc
     if refused and refused.reason != membership.WAITING_FOR_PROJECT:
         return ProjectScope(refused=refused)
 
-    # A project that is only waiting stays in the login, so that a short outage does not change the Secret.
+    # Keep the project in the credential even while it is not ready, so that a short outage does not change the Secret.
     project_status = references["project"][0].get("status") or {}
     project = project_status.get("projectName")
     domain = project_status.get("domainName") or ""

@@ -182,7 +182,8 @@ def unready(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
     An undo does not wait for such an order to become Ready if it reports the same reason again.
     """
     if lockout.unready is not None:
-        return lockout.unready  # only the first pass sees the status from before the lockout
+        # Keep the first recorded value, because later passes no longer see the orders' status from before the lockout.
+        return lockout.unready
     faults = sorted(order.fault_key for order in tenant.orders if not order.complete and not order.reports_lockout)
     return frozenset(faults[:_MOST_RECORDED])
 
@@ -197,8 +198,8 @@ def after_taking(
     report: LockoutReport, accesses: Sequence[AccessEntry], tenant: Tenant, now: datetime
 ) -> LockoutReport:
     """Returns the report after a pass that revokes access. `tenant` must have been read before that pass."""
-    # An order that is created later never runs a step, so it must not reopen the phase.
-    waits = [] if report.phase is LockoutPhase.TAKEN else _not_yet_stopped(tenant, report, now)
+    # Once access is revoked, stop waiting for orders to report it. An order that is created later never runs a step.
+    waits = [] if report.phase is LockoutPhase.TAKEN else _orders_not_yet_stopped(tenant, report, now)
     entries = [*accesses, *waits]
     phase = LockoutPhase.TAKING if any(entry.pending for entry in entries) else LockoutPhase.TAKEN
     return _enter_phase(report, phase, now).listing(entries)
@@ -208,8 +209,8 @@ def after_giving_back(
     lockout: Lockout, report: LockoutReport, accesses: Sequence[AccessEntry], tenant: Tenant, now: datetime
 ) -> LockoutReport:
     """Returns the report after a pass that restores access."""
-    # The orders' status has to show the lockout first, or a status from before it would count as restored.
-    waits = [wait for wait in _not_yet_stopped(tenant, report, now) if wait.pending]
+    # Wait until every order reports the lockout. Otherwise, a stale Ready status would look like restored access.
+    waits = [wait for wait in _orders_not_yet_stopped(tenant, report, now) if wait.pending]
     entries = [*accesses, *_projects_without_child(lockout, accesses), *waits]
     phase = LockoutPhase.GIVING_BACK if any(entry.pending for entry in entries) else LockoutPhase.RESTORING
     return _enter_phase(report, phase, now).listing(entries)
@@ -219,15 +220,17 @@ def after_restoring(lockout: Lockout, report: LockoutReport, tenant: Tenant, now
     """Returns the report while the orders become Ready again. It has the earlier entries, and one for each order."""
     entries = [entry for entry in report.accesses if entry.what not in (WHOLE_ORDER, _ORDERS)]
     unusable = {entry.order for entry in entries if entry.final}
-    # These orders had kept access that the ControlPlane no longer allows, so they cannot restore it.
+    # These orders cannot restore their access, because the ControlPlane no longer allows it.
     unusable |= {order.title for order in tenant.orders if order.lacks_consent}
-    orders = [_restored(lockout, order, unusable, _age(report, now)) for order in tenant.orders]
+    orders = [_entry_after_undo(lockout, order, unusable, _seconds_in_phase(report, now)) for order in tenant.orders]
     if tenant.unread:
         orders.append(
-            _of_cluster(f"the orders' credentials will be replaced once their cluster is reachable: {tenant.unread}")
+            _cluster_wide_entry(
+                f"the orders' credentials will be replaced once their cluster is reachable: {tenant.unread}"
+            )
         )
-    if _age(report, now) > RESTORED_SECONDS:
-        # The undo has to end, so the orders that are still not Ready are reported with their cause and given up.
+    if _seconds_in_phase(report, now) > RESTORED_SECONDS:
+        # The undo has timed out. Stop waiting for the orders that are still not Ready, and report their causes.
         orders = [entry.model_copy(update={"final": not entry.done}) for entry in orders]
     phase = LockoutPhase.RESTORING if any(entry.pending for entry in orders) else LockoutPhase.RESTORED
     return _enter_phase(report, phase, now).listing([*entries, *orders])
@@ -247,7 +250,7 @@ def without_plane(lockout: Lockout, report: LockoutReport, now: datetime) -> Loc
 
 
 def is_expired(report: LockoutReport, now: datetime) -> bool:
-    return report.phase is LockoutPhase.RESTORED and _age(report, now) >= KEPT_SECONDS
+    return report.phase is LockoutPhase.RESTORED and _seconds_in_phase(report, now) >= KEPT_SECONDS
 
 
 def pause(report: LockoutReport, now: datetime) -> float | None:
@@ -256,25 +259,26 @@ def pause(report: LockoutReport, now: datetime) -> float | None:
         return KEPT_SECONDS
     if report.phase is LockoutPhase.TAKEN and not report.trouble:
         return None
-    # The pause grows with the phase's age, because each pass costs Temporal actions.
-    return min(max(FIRST_PAUSE, _age(report, now) / 10), _LONGEST_PAUSE)
+    # Increase the delay the longer the phase lasts, because each pass costs Temporal actions.
+    return min(max(FIRST_PAUSE, _seconds_in_phase(report, now) / 10), _LONGEST_PAUSE)
 
 
-def _not_yet_stopped(tenant: Tenant, report: LockoutReport, now: datetime) -> list[AccessEntry]:
+def _orders_not_yet_stopped(tenant: Tenant, report: LockoutReport, now: datetime) -> list[AccessEntry]:
     """Returns a report entry for each order that has not reported the lockout yet, and so may still be writing.
 
     Frozen orders are left out, because they run no steps. Once the phase has lasted `REFUSED_SECONDS`, the entries
     are no longer pending.
     """
-    # The duration of a slow pass does not count, because the orders were read before it.
-    is_late = _age(report, tenant.read_at or now) > REFUSED_SECONDS
+    # Measure the timeout up to when the orders were read, so that a slow pass does not make them look late.
+    is_late = _seconds_in_phase(report, tenant.read_at or now) > REFUSED_SECONDS
     if tenant.unread:
-        # No step begins to write unless it has read its order, so the wait is enough.
-        entry = _of_cluster(f"the orders' status may not show that access is revoked: {tenant.unread}")
+        # The orders cannot be read, so rely on the timeout. That is safe, because a step must read its order before it
+        # writes.
+        entry = _cluster_wide_entry(f"the orders' status may not show that access is revoked: {tenant.unread}")
         return [entry.model_copy(update={"done": is_late})]
     silent = [order for order in tenant.orders if not order.reports_lockout and not order.frozen_by]
     if is_late:
-        # An order that was created during the phase never runs a step, even if it has not reported that yet.
+        # Ignore orders that were created during this phase, because they never run a step.
         silent = [order for order in silent if not order.is_created_after(report.entered)]
     message = f"the order has not reported {ACCESS_REVOKED} yet, so a reconciliation in progress may still make changes"
     return [AccessEntry(order=order.title, what=WHOLE_ORDER, final=is_late, message=message) for order in silent]
@@ -297,7 +301,7 @@ def _projects_without_child(lockout: Lockout, accesses: Sequence[AccessEntry]) -
     ]
 
 
-def _restored(lockout: Lockout, order: TenantOrder, unusable: set[str], waited: float) -> AccessEntry:
+def _entry_after_undo(lockout: Lockout, order: TenantOrder, unusable: set[str], waited: float) -> AccessEntry:
     """Returns the report's entry for one order after an undo: done, still awaited, or given up with a cause.
 
     unusable  the titles of the orders that are not allowed, or whose user, project or endpoint the undo has not enabled
@@ -305,14 +309,16 @@ def _restored(lockout: Lockout, order: TenantOrder, unusable: set[str], waited: 
     entry = AccessEntry(order=order.title, what=WHOLE_ORDER)
     if order.complete:
         return entry.model_copy(update={"done": True})
-    if obstacle := _obstacle(lockout, order):
+    if obstacle := _why_not_restorable(lockout, order):
         return entry.model_copy(update={"final": True, "message": obstacle})
     if order.reports_lockout or waited <= _SAME_FAULT_SECONDS:
         return entry.model_copy(update={"message": order.cause})
     if unusable & {order.title, *order.needs}:
         return entry.model_copy(update={"final": True, "message": order.cause})
     if order.fault_key in (lockout.unready or ()):
-        if order.had_role:  # an order keeps its role while it waits, but cannot grant it again
+        if order.had_role:
+            # The order had its role before the lockout, but this fault keeps it from granting the role again. Report a
+            # failure.
             return entry.model_copy(update={"final": True, "message": order.cause})
         return entry.model_copy(
             update={"done": True, "message": f"The order was not Ready before access was revoked either. {order.cause}"}
@@ -324,7 +330,7 @@ def _restored(lockout: Lockout, order: TenantOrder, unusable: set[str], waited: 
     return entry.model_copy(update={"message": order.cause})
 
 
-def _obstacle(lockout: Lockout, order: TenantOrder) -> str:
+def _why_not_restorable(lockout: Lockout, order: TenantOrder) -> str:
     """Returns why the order cannot restore its access, such as a pause, or an empty string if it can."""
     plane = order.plane
     if gate := order.frozen_by:
@@ -339,7 +345,7 @@ def _obstacle(lockout: Lockout, order: TenantOrder) -> str:
     return ""
 
 
-def _of_cluster(message: str) -> AccessEntry:
+def _cluster_wide_entry(message: str) -> AccessEntry:
     return AccessEntry(order=_ALL_KINDS, what=_ORDERS, message=message)
 
 
@@ -347,5 +353,5 @@ def _enter_phase(report: LockoutReport, phase: LockoutPhase, now: datetime) -> L
     return report if phase is report.phase else report.model_copy(update={"phase": phase, "entered": now})
 
 
-def _age(report: LockoutReport, now: datetime) -> float:
+def _seconds_in_phase(report: LockoutReport, now: datetime) -> float:
     return (now - report.entered).total_seconds()

@@ -65,12 +65,13 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
         return done(what, "The resource no longer exists in Keystone.")
     request = lockout.requested.isoformat()
     is_disabled = adoption.declares_disabled(child)
-    # A repeated command reads the resource again, because an administrator may have enabled it since.
+    # Each new `revoke` command reads the resource again, because an administrator may have enabled it in the meantime.
     was_read = before is not None and child.metadata.annotations.get(_READ_FOR) == request
     if is_disabled and was_read:
         return _wait_for_report(what, child, children, seen, enabled=False)
     if not is_disabled and before is StateBeforeLockout.ENABLED and not korc.up_to_date(child):
-        # An undo was interrupted. An import could still show the resource as the lockout has left it.
+        # An undo was interrupted. Keep the recorded state, because a new read could show the resource as still disabled
+        # by the lockout.
         return pending(
             what, "The resource is being disabled again.", [_disable(child, before, request, children, None)]
         )
@@ -83,7 +84,7 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Observed)
     if before is StateBeforeLockout.GONE:
         return impossible(what, "The resource no longer exists in Keystone.")
     if korc.vanished(child):
-        return _after_404(what, child, children, seen)
+        return _verify_404(what, child, children, seen)
 
     forget: tuple[Write, ...] = ()
     if before is not None:
@@ -103,7 +104,7 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Observed)
     progress = _wait_for_report(what, child, children, seen, enabled=True)
     if progress.linger:
         return progress
-    # The record is removed last, because an interrupted undo needs it to continue.
+    # Remove the lockout's annotations last, because an interrupted undo needs them to continue.
     return LockoutProgress(progress.accesses, forget)
 
 
@@ -113,7 +114,8 @@ def recorded(child: Child) -> StateBeforeLockout | None:
     if value not in tuple(StateBeforeLockout):
         return None
     if missing_id and missing_id != child.status.id:
-        return None  # `gone <id>` is about a previous resource, and K-ORC has got another since
+        # Ignore the `gone <id>` annotation, because the child now has a different Keystone resource.
+        return None
     return StateBeforeLockout(value)
 
 
@@ -153,29 +155,37 @@ def _retry_creation(child: Child, children: Manifests, lockout: Lockout, seen: O
     if not korc.transport_latched(child):
         return ()
     if child.kind in adoption.BY_NAME and not adoption.finds_only_own(child):
-        return ()  # K-ORC could adopt a foreign user or project of the name
+        # Do not retry, because K-ORC could adopt someone else's user or project with this name.
+        return ()
     if child.kind == KORC_ENDPOINT and not adoption.declares_disabled(child):
-        # The new spec wakes K-ORC, and keeps the endpoint out of the catalog from the start.
+        # Disable the Endpoint instead. The spec change makes K-ORC retry, and the endpoint never appears in the
+        # catalog.
         return (_disable(child, StateBeforeLockout.ENABLED, lockout.requested.isoformat(), children, None),)
     return retry_latched(child, seen).writes
 
 
 def _read_and_disable(what: str, child: Child, request: str, children: Manifests, seen: Observed) -> LockoutProgress:
     """Imports the resource to record whether it was enabled, and then disables it."""
-    if not lookup.is_importable(child.status.id):  # fall back to the child's own status
+    if not lookup.is_importable(child.status.id):
+        # K-ORC cannot import this ID, so take the enabled state from the child's own status.
         disable = _disable(child, _state_to_record(child, reported=child), request, children, None)
         return pending(what, "The resource is about to be disabled.", [disable])
 
-    probe = _read(what, child, children, seen)
+    probe = _read_from_keystone(what, child, children, seen)
     if isinstance(probe, LockoutProgress):
         return probe
-    if _state_in(probe) is _state_in(child) is StateBeforeLockout.DISABLED and _is_latched_as_disabled(child):
-        # This happens after a restore. Writing the spec would wake K-ORC, which would undo an administrator's rename.
+    if _enabled_state_of(probe) is _enabled_state_of(
+        child
+    ) is StateBeforeLockout.DISABLED and _is_stopped_while_disabled(child):
+        # After a restore, the resource may already be disabled. Leave the spec unchanged, because a write would make
+        # K-ORC undo an administrator's rename.
         was_read = annotate(reference_to(child), _READ_FOR, request)
         return pending(
             what, "The resource is still disabled.", [was_read, write(WriteOperation.DELETE, reference_to(probe))]
         )
-    is_enabled_by_hand = _state_in(probe) is not StateBeforeLockout.DISABLED and adoption.declares_disabled(child)
+    is_enabled_by_hand = _enabled_state_of(probe) is not StateBeforeLockout.DISABLED and adoption.declares_disabled(
+        child
+    )
     if is_enabled_by_hand and not adoption.changed_by_hand(child, probe):
         return _wake_to_disable(what, child, probe, children, seen)
     disable = _disable(child, _state_to_record(child, reported=probe), request, children, probe)
@@ -184,13 +194,13 @@ def _read_and_disable(what: str, child: Child, request: str, children: Manifests
     )
 
 
-def _is_latched_as_disabled(child: Child) -> bool:
+def _is_stopped_while_disabled(child: Child) -> bool:
     return korc.transport_latched(child) and adoption.declares_disabled(child) and recorded(child) is not None
 
 
 def _enable(what: str, child: Child, children: Manifests, seen: Observed) -> LockoutProgress:
     def enable(probe: Child | None) -> Write:
-        return _write(child, children, probe, enabled=True)
+        return _patch_enabled(child, children, probe, enabled=True)
 
     return read_and_write(what, "The resource is about to be enabled.", child, enable, children, seen)
 
@@ -206,7 +216,7 @@ def read_and_write(
     """
     if not lookup.is_importable(child.status.id):
         return pending(what, message, [change(None)])
-    probe = _read(what, child, children, seen)
+    probe = _read_from_keystone(what, child, children, seen)
     if isinstance(probe, LockoutProgress):
         return probe
     return pending(what, message, [change(probe), write(WriteOperation.DELETE, reference_to(probe))])
@@ -224,7 +234,7 @@ def wait_for_korc(what: str, message: str, child: Child, children: Manifests, se
     return pending(what, f"{message} ({korc.quoted(child)}).", writes)
 
 
-def _read(what: str, child: Child, children: Manifests, seen: Observed) -> Child | LockoutProgress:
+def _read_from_keystone(what: str, child: Child, children: Manifests, seen: Observed) -> Child | LockoutProgress:
     """Imports the child's resource. Returns the import once it has found the resource, and the progress until then."""
     wanted = _lookup_of(child, children, seen)
     match look_up(wanted, seen):
@@ -235,8 +245,9 @@ def _read(what: str, child: Child, children: Manifests, seen: Observed) -> Child
         case ResourceFound(probe):
             pass
     if not korc.up_to_date(probe) and korc.age(probe, seen.now) < korc.RESPONSE_TIME:
-        return pending(what, "K-ORC is reading the resource from Keystone.")  # it reports the id first
-    if child.kind == KORC_PROJECT and _state_in(probe) is StateBeforeLockout.UNKNOWN:
+        # Wait for the full status, because K-ORC reports the ID before the other fields.
+        return pending(what, "K-ORC is reading the resource from Keystone.")
+    if child.kind == KORC_PROJECT and _enabled_state_of(probe) is StateBeforeLockout.UNKNOWN:
         return pending(
             what, f"K-ORC has not reported the project's tags, which an update would erase ({korc.quoted(probe)})."
         )
@@ -246,8 +257,9 @@ def _read(what: str, child: Child, children: Manifests, seen: Observed) -> Child
 def _state_to_record(child: Child, reported: Child) -> StateBeforeLockout:
     first_record = recorded(child)
     if first_record is not None and adoption.declares_disabled(child):
-        return first_record  # a repeated command would otherwise record what the lockout itself has done
-    return _state_in(reported)
+        # Keep the original state, because a repeated `revoke` would otherwise record the lockout's own change.
+        return first_record
+    return _enabled_state_of(reported)
 
 
 def _record_gone(what: str, child: Child, wanted: Lookup, proof: Child) -> LockoutProgress:
@@ -256,7 +268,8 @@ def _record_gone(what: str, child: Child, wanted: Lookup, proof: Child) -> Locko
     The child's spec is not written, because K-ORC could then adopt another resource.
     """
     if MISSED not in child.metadata.annotations:
-        # No proof has preceded the first probe, because that nearly always finds the resource. So it is repeated.
+        # Repeat the lookup once before recording the resource as gone, because nothing showed that Keystone was up
+        # before the first probe.
         again = [write(WriteOperation.DELETE, body) for body in (*wanted.probes, reference_to(proof))]
         return pending(what, wanted.message, [*again, annotate(reference_to(child), MISSED, "true")])
     record = annotate(reference_to(child), BEFORE, f"{StateBeforeLockout.GONE} {child.status.id}")
@@ -279,11 +292,11 @@ def _wait_for_report(what: str, child: Child, children: Manifests, seen: Observe
 
     The result is impossible if Keystone has permanently rejected the change.
     """
-    # The child need not be up to date: another change may be pending, such as a password whose Secret is lost.
+    # Check only `enabled`, because an unrelated update may be stuck, such as a password whose Secret is lost.
     if korc.is_reported(child) and child.status.resource.get("enabled") is enabled:
         return done(what)
     if korc.vanished(child):
-        return _after_404(what, child, children, seen)
+        return _verify_404(what, child, children, seen)
     state = decide_child(reference_to(child), children.marks, seen)
     verb = "enable" if enabled else "disable"
     if state.phase is Phase.FAILED and not korc.may_recover(child):
@@ -291,12 +304,12 @@ def _wait_for_report(what: str, child: Child, children: Manifests, seen: Observe
     return wait_for_korc(what, f"Waiting for K-ORC to {verb} the resource", child, children, seen)
 
 
-def _after_404(what: str, child: Child, children: Manifests, seen: Observed) -> LockoutProgress:
+def _verify_404(what: str, child: Child, children: Manifests, seen: Observed) -> LockoutProgress:
     """Finds out whether the resource is really gone after K-ORC has stopped on a 404, which a gateway may have sent.
 
-    If an import finds the resource, K-ORC is made to try again. Otherwise `_read` records that it is gone.
+    If an import finds the resource, K-ORC is made to retry. Otherwise `_read_from_keystone` records that it is gone.
     """
-    probe = _read(what, child, children, seen)
+    probe = _read_from_keystone(what, child, children, seen)
     if isinstance(probe, LockoutProgress):
         return probe
     wake_up = unlatch(child, seen.now)
@@ -309,18 +322,19 @@ def _after_404(what: str, child: Child, children: Manifests, seen: Observed) -> 
     )
 
 
-def _state_in(reported: Child) -> StateBeforeLockout:
+def _enabled_state_of(reported: Child) -> StateBeforeLockout:
     """Returns ENABLED, DISABLED or UNKNOWN, from the status of an import or of a managed child."""
     if "enabled" not in reported.status.resource:
-        return StateBeforeLockout.UNKNOWN  # K-ORC cannot report a resource with a long description
+        # K-ORC omits the resource's fields if its description is too long for the CRD.
+        return StateBeforeLockout.UNKNOWN
     return StateBeforeLockout.ENABLED if reported.status.resource["enabled"] else StateBeforeLockout.DISABLED
 
 
 def _disable(child: Child, before: StateBeforeLockout, request: str, children: Manifests, probe: Child | None) -> Write:
-    return _write(child, children, probe, enabled=False, annotations={BEFORE: before.value, _READ_FOR: request})
+    return _patch_enabled(child, children, probe, enabled=False, annotations={BEFORE: before.value, _READ_FOR: request})
 
 
-def _write(
+def _patch_enabled(
     child: Child, children: Manifests, probe: Child | None, *, enabled: bool, annotations: Body | None = None
 ) -> Write:
     """Returns the patch that sets `enabled` in the child's spec. `probe` has just read the resource.
@@ -343,6 +357,7 @@ def _lookup_of(child: Child, children: Manifests, seen: Observed) -> Lookup:
     probe = lookup.importing(probe, plane.cred_ref, {"id": child.status.id})
     proof = lookup.proof_for(stem + lookup.PROOF_AFTER, child.kind, children.marks, plane, plane.cred_ref)
     message = "Keystone has not responded yet"
-    if seen.of(proof) is not None:  # it is made only after an empty probe
+    if seen.of(proof) is not None:
+        # The proof import exists only after a probe has found nothing, so report that result.
         message = "The resource was not found in Keystone, or a gateway responded instead of Keystone"
     return Lookup(probes=[probe], proof=proof, marks=children.marks, message=message, expires=True)

@@ -30,6 +30,7 @@ def decide_endpoints(children: Manifests, lockout: Lockout, seen: Observed) -> L
 
 def _has_resource(endpoint: Child) -> bool:
     """True for a managed child whose endpoint exists, or may still be made."""
-    if adoption.is_kept(endpoint):  # an import, or a child that has handed its endpoint to another
+    if adoption.is_kept(endpoint):
+        # Skip imports and detached Endpoints, because they do not manage a Keystone endpoint.
         return False
     return bool(endpoint.status.id) or korc.may_recover(endpoint)

@@ -34,12 +34,12 @@ _RESTRICTED = (
 def decide_roles(children: Manifests, seen: Observed, first: RemovalDecision | None = None) -> LockoutProgress:
     """Deletes the order's role assignments on projects. `first` is a stage that has to be complete before."""
     if first is not None and first.left:
-        return of_removal(_roles(seen), first)
-    if _user_is_in_doubt(seen):
-        return pending(_roles(seen), _IN_DOUBT)
+        return of_removal(_describe_roles(seen), first)
+    if _user_has_unconfirmed_404(seen):
+        return pending(_describe_roles(seen), _IN_DOUBT)
 
-    # Keep Keystone roles on other scopes, because an order could not grant them again. Disabling the user revokes that
-    # access too.
+    # Keep roles on domains and on the system, because the order could not grant them again. Disabling the user blocks
+    # that access anyway.
     on_other_scopes = tuple(
         child.metadata.name for child in seen.of_kind(KORC_ROLE_ASSIGNMENT) if korc.grants_outside_projects(child)
     )
@@ -49,11 +49,12 @@ def decide_roles(children: Manifests, seen: Observed, first: RemovalDecision | N
 
     removing = decide_removal((ASSIGNMENTS, *PROOFS), children.marks, children.plane, seen, keeps)
     if not _role_names(seen) and not removing.left:
-        return LockoutProgress(writes=removing.writes)  # the order has no roles, so there is nothing to report
-    return of_removal(_roles(seen), removing)
+        # The order has no roles, so add no entry to the report.
+        return LockoutProgress(writes=removing.writes)
+    return of_removal(_describe_roles(seen), removing)
 
 
-def _user_is_in_doubt(seen: Observed) -> bool:
+def _user_has_unconfirmed_404(seen: Observed) -> bool:
     """True if K-ORC reports the order's user as gone, and that is not proved yet.
 
     The report may be a gateway's 404 to the write that disables the user. Role assignments and credentials are not
@@ -63,7 +64,7 @@ def _user_is_in_doubt(seen: Observed) -> bool:
     return any(map(disabling.is_in_doubt, users))
 
 
-def _roles(seen: Observed) -> str:
+def _describe_roles(seen: Observed) -> str:
     names = _role_names(seen)
     if len(names) == 1:
         return f"role {names[0]}"
@@ -73,7 +74,8 @@ def _roles(seen: Observed) -> str:
 def _role_names(seen: Observed) -> list[str]:
     """Returns the names of the order's Keystone roles, from their imports, which stay during a lockout."""
     filters = map(korc.import_filter, seen.of_kind(KORC_ROLE))
-    return sorted(filter_["name"] for filter_ in filters if "name" in filter_)  # a probe imports by id
+    # Skip probes, which import a role by ID and have no name in their filter.
+    return sorted(filter_["name"] for filter_ in filters if "name" in filter_)
 
 
 def decide_request(children: Manifests, seen: Observed) -> LockoutProgress:
@@ -93,7 +95,7 @@ def decide_credentials(children: Manifests, seen: Observed) -> LockoutProgress:
     credentials = children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)
     if login is None and not credentials and not revocation.revocations(children.marks, seen):
         return nothing_to_do()
-    if _user_is_in_doubt(seen):
+    if _user_has_unconfirmed_404(seen):
         return pending(_CREDENTIALS, _IN_DOUBT)
 
     removing = decide_revocations(children, None, None, seen)

@@ -37,7 +37,8 @@ def _decide(children: Manifests, lockout: Lockout, seen: Observed) -> LockoutPro
     what = title(adoption.name_of(project))
 
     if lockout.undo:
-        # The child's record is removed once the project is enabled. The lockout's record keeps it in the report.
+        # Check the lockout's list too, so that the project stays in the report after it is enabled and its annotation
+        # is removed.
         is_recorded = disabling.recorded(project) is not None or project.status.id in lockout.disabled_projects
         if project.deleting or not (is_recorded or adoption.declares_disabled(project)):
             return nothing_to_do()
@@ -56,7 +57,8 @@ def is_made(project: Child) -> bool:
     if not adoption.is_managed(project):
         return False
     if has_no_login(project):
-        return False  # a teardown has detached it, and its project may be foreign
+        # A teardown has detached this Project, so its Keystone project may belong to someone else.
+        return False
     return bool(project.status.id) or korc.may_recover(project)
 
 

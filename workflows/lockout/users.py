@@ -65,7 +65,8 @@ def _gives_access(user: Child, seen: Observed) -> bool:
         return False
     if adoption.is_interim(user):
         return False
-    return bool(user.status.id) or korc.may_recover(user)  # without an id, K-ORC may still create it
+    # Count a User without an ID too, as long as K-ORC may still create it in Keystone.
+    return bool(user.status.id) or korc.may_recover(user)
 
 
 def _is_admin(user: Child, children: Manifests, seen: Observed) -> bool:
@@ -75,7 +76,8 @@ def _is_admin(user: Child, children: Manifests, seen: Observed) -> bool:
         return False
     domain = children.own(KORC_DOMAIN, "domain", seen)
     if domain is None or user.spec["resource"].get("domainRef") != domain.metadata.name:
-        return True  # the user has no domain of its own, so it is in the admin's
+        # The User does not refer to a separate Domain, so it is in the admin's domain.
+        return True
     return keystone_name_key(domain.spec["import"]["filter"]["name"]) == keystone_name_key(plane.admin_domain)
 
 
@@ -92,13 +94,15 @@ def _replace_password(
     message = "Waiting for the user's password to be replaced."
 
     if not made_by_undo:
-        # The number is above that of every existing Secret, because the tenant may know any of their passwords.
+        # Use a generation above all existing Secrets, because the tenant may know any of their passwords.
         number = max(current, *secrets, 0) + 1
         secret = children.child(SECRET, f"{passwords.STEM}{number}", {_MADE_BY: request})
         return pending(what, message, [write(WriteOperation.CREATE, secret)])
 
     number = max(made_by_undo)
-    if not passwords.applied_password(user):  # K-ORC would only record the new password
+    if not passwords.applied_password(user):
+        # Wait for the first password to be reported. Until then, K-ORC would record a new password without setting it
+        # in Keystone.
         return disabling.wait_for_korc(
             what, "K-ORC has not reported the status of the user's password yet", user, children, seen
         )

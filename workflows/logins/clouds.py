@@ -81,7 +81,8 @@ def login(cloud: Cloud, auth: Mapping[str, str]) -> dict[str, str]:
     """Returns a Secret's values: `auth_url`, `region_name`, each field of `auth`, and a `clouds.yaml` with them."""
     auth = {"auth_url": cloud.auth_url, **auth}
     interface = cloud.interface
-    if interface not in ("public", "internal", "admin"):  # a plane that has bypassed admission can contain any text
+    if interface not in ("public", "internal", "admin"):
+        # Quote an unexpected value, because a ControlPlane that bypassed validation can contain any text.
         interface = quoted(interface)
 
     lines = ["clouds:", f"  {quoted(cloud.name)}:", "    auth:"]

@@ -133,7 +133,8 @@ def pending(generations: Generations, removing: RemovalDecision) -> str:
 
 def korc_is_busy(seen: Observed) -> bool:
     """True if K-ORC is at work on any child."""
-    korc_children = (child for child in seen.children.values() if child.spec)  # Secrets have no spec
+    # Filter out Secrets, which have no spec.
+    korc_children = (child for child in seen.children.values() if child.spec)
     return any(not korc.idle(child) for child in korc_children)
 
 
@@ -178,10 +179,12 @@ def _rotation_deadline(generations: Generations) -> datetime | None:
     if status.expires_at is None:
         return None
     if generations.delivered != generations.live:
-        return None  # the wait for the delivery has a condition of its own
+        # The live credential is still waiting for its delivery, which is reported separately.
+        return None
     if generations.in_grace and not is_rotating:
-        return None  # the next rotation waits for the end of the grace period, which is no failure
-    # The minutes count from the latest of these, so that a rotation that could only begin late has them too.
+        # The next rotation is only waiting for the grace period to expire, which is not a failure.
+        return None
+    # Count from the latest of these times, so that a rotation that could not start earlier still gets the full timeout.
     last_chance = status.expires_at - generations.terms.schedule.grace_period
     starts = (last_chance, generations.wanted_since, status.previous_delete_at, status.last_rotation)
     return max(filter(None, starts)) + korc.REFUSAL_PATIENCE

@@ -64,41 +64,45 @@ def decide_credentials(
         series = replace(series, creation_blocker=verdict)
         generations = replace(generations, terms=series)
     if series.creation_blocker and not generations.live:
-        # The order has no credential and may get none, so there is nothing else to decide. The login is withdrawn in
-        # order to stop K-ORC from finishing a first credential whose child exists already.
+        # The order has no credential and must not get one. Take the user's password away from K-ORC, so that it cannot
+        # finish creating a pending credential.
         writes = withdraw(series.children, seen)
-        return Decision(verdict=series.creation_blocker, writes=writes, fields=_fields(generations))
+        return Decision(verdict=series.creation_blocker, writes=writes, fields=_status_fields(generations))
     login_state = _decide_login(generations, login)
-    if login_state.phase is Phase.REFUSED:  # a foreign Secret has the login's name, and K-ORC must not use that
+    if login_state.phase is Phase.REFUSED:
+        # Stop, because the order does not own the Secret that K-ORC would authenticate with.
         decision = blocked(reporting.type, series.children.plane, login_state, reporting.reasons)
-        return replace(decision, fields=_fields(generations))
+        return replace(decision, fields=_status_fields(generations))
 
     wanted = generations.wanted
-    if wanted == generations.live:  # no rotation is under way
+    if wanted == generations.live:
+        # No rotation is in progress, so report the state of the live credential.
         state = _reported_state(generations, wanted, login_state)
     else:
         state = _decide_successor(generations, wanted, login_state)
         if state.ready and generations.successor_is_trial:
             state = restriction_imports.pass_trial(generations)
-        elif state.ready:  # the successor works, so it becomes live, and the old one's grace period begins
+        elif state.ready:
+            # The new credential works, so make it live and start the grace period of the old one.
             generations = generations.switched(wanted, seen.now)
             state = replace(state, writes=(*state.writes, *forget_retries(seen.of(login.secret))))
 
     removing = _decide_removal(generations, wanted)
-    if not removing.left:  # nothing is being revoked any more, so `rotate --now` may report its success
+    if not removing.left:
+        # No revocation is pending, so the status can confirm that a `rotate --now` has finished.
         generations = generations.with_revocation_confirmed()
 
     decision = _condition(generations, wanted, state, login_state, removing, reporting)
     if refusal := login.refusal(seen):
         until = nearest(seen.now, decision.verdict.until, refusal.next_try)
         decision = replace(decision, verdict=decision.verdict.model_copy(update={"until": until}))
-    # After Keystone has refused the login, K-ORC looks up whether user or project is disabled. That takes seconds, so
-    # the step waits for the answer (`linger`) and can report the cause at once.
+    # After a failed authentication, K-ORC checks whether the user or the project is disabled. That takes only seconds,
+    # so the step waits (`linger`) and reports the cause right away.
     awaits_cause = login_state.phase is Phase.FAILED and condition.korc_is_busy(seen)
     unused = restriction_imports.decide_unused(generations, wanted)
     records = (*legacy.record_roles(generations), *restriction_imports.record(generations))
     writes = (*login_state.writes, *state.writes, *removing.writes, *unused.writes, *records)
-    return replace(decision, writes=writes, fields=_fields(generations), linger=decision.linger or awaits_cause)
+    return replace(decision, writes=writes, fields=_status_fields(generations), linger=decision.linger or awaits_cause)
 
 
 def _condition(
@@ -112,8 +116,8 @@ def _condition(
     """Returns the order's condition, without writes. `state` is that of generation `wanted`."""
     series = generations.terms
     if series.creation_blocker and wanted != generations.live:
-        # The blocker makes the condition False only now that it prevents a rotation. Before that, the live credential
-        # is all that the order needs, and the blocker is a remark in the True condition.
+        # Set the condition to False only when the blocker prevents a rotation. Until then, the live credential works,
+        # and the blocker is only mentioned in the message.
         return Decision(verdict=series.creation_blocker)
     if blocker := condition.blocker(generations, state, removing) or restriction_imports.check_paths(generations):
         return blocked(reporting.type, series.children.plane, blocker, reporting.reasons)
@@ -126,7 +130,8 @@ def decide_retirement(
 ) -> Decision:
     """Removes the credentials of an order that no longer declares any. The delivered one gets its grace period."""
     generations = Generations(series, status, seen).recovered()
-    if generations.live:  # it becomes the previous generation, without a successor
+    if generations.live:
+        # Start the grace period of the live credential without creating a replacement.
         generations = generations.switched(0, seen.now)
     removing = _decide_removal(generations, 0)
     pending = condition.pending(generations, removing)
@@ -143,9 +148,10 @@ def decide_retirement(
             "The application credential will be revoked because the order no longer requests one.",
             pending,
         )
-    # Without fields, the caller removes `applicationCredential` from the status, and this step no longer runs.
+    # Return no fields once all credentials are gone. The caller then removes `applicationCredential` from the status,
+    # and this step stops running.
     has_credentials = bool(generations.previous or removing.left)
-    return replace(decision, writes=removing.writes, fields=_fields(generations) if has_credentials else {})
+    return replace(decision, writes=removing.writes, fields=_status_fields(generations) if has_credentials else {})
 
 
 def decide_revocations(
@@ -165,18 +171,19 @@ def decide_revocations(
         return removing
 
     if login is None or children.own(SECRET, LOGIN, seen) is None:
-        # The plane's admin has to revoke. The user's login is withdrawn so that K-ORC does not try it first.
+        # The ControlPlane's admin must revoke the credentials. Take the user's password away from K-ORC, so that it
+        # does not try that first.
         login_state = ChildState(phase=Phase.WAITING, writes=withdraw(children, seen, revoking=True))
     else:
         login_state = decide_login(login, seen, needed_since=deleted, revoking=True)
     if login_state.phase is Phase.FAILED:
         removing = replace(removing, left=(*removing.left, f"K-ORC to log in as the user. {login_state.message}"))
     if login_state.writes or login_state.ready:
-        # The login's writes come first, so that each deletion meets the Secret in its intended state.
+        # Update K-ORC's authentication Secret first, so that the deletions use its new content.
         return replace(removing, writes=(*login_state.writes, *removing.writes))
 
-    # The user's login cannot be used. K-ORC needs one even to set its finalizer on a restored child, so the children
-    # get the admin's before they are deleted.
+    # K-ORC cannot authenticate as the user. Switch the children to the admin credential before deleting them, because
+    # K-ORC must authenticate even to add its finalizer to a restored child.
     to_admin: list[Write] = []
     for child in children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen).values():
         if not child.deleting:
@@ -189,8 +196,8 @@ def _decide_login(generations: Generations, login: Login) -> ChildState:
     series = generations.terms
     wanted = generations.wanted
     if series.creation_blocker and wanted != generations.live:
-        # A rotation is needed but forbidden. The login is withdrawn in order to stop K-ORC from finishing a successor
-        # whose child exists already.
+        # A rotation is due but not allowed. Take the user's password away from K-ORC, so that it cannot finish creating
+        # a pending credential.
         return ChildState(phase=Phase.WAITING, writes=withdraw(series.children, generations.seen))
     revoking = bool(_decide_removal(generations, wanted).left)
     needed_since = generations.wanted_since or condition.revoking_since(generations)
@@ -215,10 +222,11 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
     if number in generations.credentials:
         return _existing_successor(generations, number, login_state)
     if series.creation_blocker:
-        # This keeps the successor's Secret and child from being created. `_condition` supplies the message.
+        # Do not create the new credential or its Secret. `_condition` reports the reason.
         return ChildState(phase=Phase.WAITING)
     being_revoked = [revocation.name for revocation in revocations(series.children.marks, seen)]
-    if credential["metadata"]["name"] in being_revoked:  # that revocation would delete the new credential too
+    if credential["metadata"]["name"] in being_revoked:
+        # Wait, because the unfinished revocation would also delete a new credential with the same name.
         return ChildState(
             phase=Phase.WAITING,
             message=(
@@ -229,22 +237,22 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
 
     if not generations.has_secret(number):
         if seen.of(secret):
-            # The Secret exists but is empty. It is replaced and not refilled, because the credential's description in
-            # Keystone has the Secret's uid, and so tells which value belongs to it.
-            return _about_to_be_made(number, write(WriteOperation.DELETE, secret))
+            # Recreate the empty Secret instead of refilling it. The credential's description in Keystone identifies its
+            # value by the Secret's UID, so a new value needs a new UID.
+            return _creation_pending_state(number, write(WriteOperation.DELETE, secret))
         warning = condition.leftovers_remark(generations, generations.leftovers)
-        return _about_to_be_made(number, write(WriteOperation.CREATE, secret, log=warning))
+        return _creation_pending_state(number, write(WriteOperation.CREATE, secret, log=warning))
     if importing := restriction_imports.await_imports(generations, number):
         return importing
     if not login_state.ready:
-        return _without_login(number, login_state)
+        return _blocked_by_authentication(number, login_state)
     log = ""
     if generations.live and not generations.has_secret(generations.live):
         log = f"the secret of credential generation {generations.live} is lost; rotating"
-    return _about_to_be_made(number, write(WriteOperation.CREATE, credential, log=log))
+    return _creation_pending_state(number, write(WriteOperation.CREATE, credential, log=log))
 
 
-def _about_to_be_made(number: int, next_write: Write) -> ChildState:
+def _creation_pending_state(number: int, next_write: Write) -> ChildState:
     return ChildState(
         phase=Phase.WAITING,
         message=f"A new credential (generation {number}) is about to be created.",
@@ -289,14 +297,16 @@ def _reported_state(generations: Generations, number: int, login_state: ChildSta
         return replace(state, message=message)
     if not login_state.ready:
         if number == generations.live:
-            return ChildState(phase=Phase.READY)  # K-ORC cannot check it without the login, but it works for clients
-        return _without_login(number, login_state)
-    # Even if K-ORC has stopped after a network error, this is a wait, because the state's writes make it try again.
+            # K-ORC cannot check the live credential without the user's password, but the credential still works for
+            # clients.
+            return ChildState(phase=Phase.READY)
+        return _blocked_by_authentication(number, login_state)
+    # Report WAITING even if K-ORC has stopped after a network error, because `state.writes` makes it retry.
     message = f"Credential generation {number} is being created. {state.message}".strip()
     return replace(state, phase=Phase.WAITING, message=message)
 
 
-def _without_login(number: int, login_state: ChildState) -> ChildState:
+def _blocked_by_authentication(number: int, login_state: ChildState) -> ChildState:
     return ChildState(
         phase=login_state.phase, message=f"Credential generation {number} cannot be created yet. {login_state.message}"
     )
@@ -312,24 +322,30 @@ def _decide_removal(generations: Generations, wanted: int) -> RemovalDecision:
 
     def keeps(name: str) -> bool:
         suffix = name.removeprefix(children.marks.prefix)
-        if suffix == LOGIN:  # K-ORC needs it until the last credential is revoked
+        if suffix == LOGIN:
+            # Keep K-ORC's authentication Secret until the last credential is revoked.
             return bool(wanted or generations.credentials)
-        if suffix.startswith(f"{LOGIN}-"):  # the imports that find out why Keystone has refused the login
+        if suffix.startswith(f"{LOGIN}-"):
+            # These imports check whether the user or the project is disabled. Keep them while that may explain a failed
+            # authentication.
             return bool(wanted) and is_probed(children.own(SECRET, LOGIN, generations.seen))
         number = generation_in(suffix)
-        if not number:  # a child that has nothing to do with application credentials
+        if not number:
+            # Keep children that are unrelated to application credentials.
             return True
-        if suffix.endswith("-probe"):  # it may go; `decide_removal` delays that while a revocation needs it
+        if suffix.endswith("-probe"):
+            # Probes can be removed, because `decide_removal` keeps those that a revocation still needs.
             return False
-        if suffix.startswith(VALUE) and number in generations.credentials:  # a Secret goes after its credential
+        if suffix.startswith(VALUE) and number in generations.credentials:
+            # Keep a credential's Secret until the credential itself is gone.
             return True
         return number in kept
 
     removing = decide_removal(CHILDREN, children.marks, children.plane, generations.seen, keeps)
-    return replace(removing, writes=tuple(_with_log(planned, generations) for planned in removing.writes))
+    return replace(removing, writes=tuple(_with_deletion_log(planned, generations) for planned in removing.writes))
 
 
-def _with_log(planned: Write, generations: Generations) -> Write:
+def _with_deletion_log(planned: Write, generations: Generations) -> Write:
     """Adds a log line to the deletion of a credential. Other writes stay as they are."""
     if planned.act is not WriteOperation.DELETE or planned.kind != KORC_APPLICATION_CREDENTIAL:
         return planned
@@ -340,5 +356,5 @@ def _with_log(planned: Write, generations: Generations) -> Write:
     return replace(planned, log=log, context="deleting stray credential generation")
 
 
-def _fields(generations: Generations) -> dict[str, object]:
+def _status_fields(generations: Generations) -> dict[str, object]:
     return generations.reported().model_dump(mode="json", by_alias=True)

@@ -30,7 +30,7 @@ def additional(cloud: Cloud, login: Mapping[str, str], block: LoginSecretSpec | 
     keys = {CACERT: authority} if authority else {}
     formats = block.formats if block else ()
     if ENV in formats:
-        keys |= _environment(cloud, login)
+        keys |= _environment_variables(cloud, login)
     if CLOUD_CONF in formats:
         ca_file = cloud.ca_file or _CONF_CA_FILE
         keys[CONF] = _cloud_conf(cloud, login, ca_file if authority else "")
@@ -59,7 +59,7 @@ def is_format_key(key: str) -> bool:
     return key == CONF or key.startswith("OS_")
 
 
-def _environment(cloud: Cloud, login: Mapping[str, str]) -> dict[str, str]:
+def _environment_variables(cloud: Cloud, login: Mapping[str, str]) -> dict[str, str]:
     """Returns the `OS_*` variables. The values are not quoted, because `envFrom` passes them on as they are."""
     settings = {
         **{key: value for key, value in login.items() if key != DOCUMENT},

@@ -119,7 +119,8 @@ class CredentialTerms(RotationTerms):
         secret = seen.of(self.secret(number))
         secret_uid = secret.metadata.uid[-12:] if secret else ""
         resource: dict[str, Any] = {
-            # With both uids in the description, K-ORC never adopts a credential that has another secret.
+            # Include the UIDs of the Secret and the order, so that K-ORC never adopts a credential with a different
+            # secret.
             "description": f"{self.title} generation {number} {secret_uid} {seen.uid}",
             "userRef": self.user_ref,
             "unrestricted": False,
@@ -134,7 +135,7 @@ class CredentialTerms(RotationTerms):
             resource |= self.restriction.resource(imports, seen)
             annotations |= self.restriction.annotations
         body = managed(self.children, KORC_APPLICATION_CREDENTIAL, f"{CREDENTIAL}{number}", resource, annotations)
-        # Keystone lets only the user make its credentials, so K-ORC logs in as the user.
+        # Keystone lets users create application credentials only for themselves, so K-ORC authenticates as the user.
         body["spec"]["cloudCredentialsRef"]["secretName"] = self.children.name(LOGIN)
         return body
 
@@ -165,7 +166,8 @@ class Generations(OverlappingRotation):
         return korc.credential_expiry(self.credentials[number])
 
     def switched(self, number: int, at: datetime) -> Self:
-        # An expired credential is deleted before its successor is delivered, so its child cannot supply the date later.
+        # Save the outgoing credential's expiry in the status, because an expired credential is deleted before its
+        # replacement is delivered.
         outgoing = self.status.delivered_expires_at or self.status.expires_at
         if self.live and self._live_may_be_rejected:
             outgoing = min(outgoing or at, at)
@@ -179,10 +181,10 @@ class Generations(OverlappingRotation):
         """Returns the expiry of the credential in the delivered Secret, or None if that is the live one."""
         for number in self.credentials:
             if self.is_delivered(number):
-                return None if number == self.live else self._end_of_use(number)
+                return None if number == self.live else self._usable_until(number)
         return self.status.delivered_expires_at
 
-    def _end_of_use(self, number: int) -> datetime | None:
+    def _usable_until(self, number: int) -> datetime | None:
         """Returns until when clients can use this older generation. A leaked or invalid one is of no further use."""
         ends = [self.expiry_of(number), self.status.delivered_expires_at]
         if number <= self.revoked or self.ended(number):
@@ -219,7 +221,9 @@ class Generations(OverlappingRotation):
         """True if a successor may only test the named roles, because a switch would end the running grace period."""
         if not (self.terms.names_roles and self.live and self.in_grace):
             return False
-        if self.delivered == self.previous:  # `switched` keeps that grace period
+        if self.delivered == self.previous:
+            # Clients still have the previous credential, so switching is safe: `switched` keeps its grace period
+            # running.
             return False
         return not self._certain_defect and self.highest_restored <= self.live
 
@@ -253,7 +257,8 @@ class Generations(OverlappingRotation):
     @property
     def _has_other_scope(self) -> bool:
         scope = self.credentials[self.live].metadata.annotations.get(SCOPE)
-        return scope is not None and scope != self.terms.scope_digest  # CobaltCore's credentials record no scope
+        # A missing annotation is not a mismatch, because CobaltCore does not record the scope.
+        return scope is not None and scope != self.terms.scope_digest
 
     @property
     def highest_restored(self) -> int:
@@ -283,11 +288,13 @@ class Generations(OverlappingRotation):
 
     @property
     def wanted(self) -> int:
-        if self.successor_is_trial and not self.defect:  # no trial is needed, or it is over
+        if self.successor_is_trial and not self.defect:
+            # The live credential's roles need no further test, so create no new generation during the grace period.
             return self.live
         if self.live:
             return super().wanted
-        # Without a status, the Secrets that record leftovers show which numbers were skipped already.
+        # The status has no live generation. Use the `LEFTOVERS` annotations to avoid generation numbers that were
+        # already skipped.
         secrets = self.terms.children.generations(SECRET, VALUE, self.seen)
         after_skipping = [number for number in secrets if self.leftovers_of(number) is not None]
         return max([super().wanted, *after_skipping])
@@ -298,7 +305,8 @@ class Generations(OverlappingRotation):
         wanted = self.wanted
         if wanted == self.live:
             return None
-        secret = self.seen.of(self.terms.secret(wanted))  # a rotation's first write
+        # A rotation starts by creating this Secret, so its creation time is the start time.
+        secret = self.seen.of(self.terms.secret(wanted))
         return secret.metadata.creation_timestamp if secret else None
 
     def kept(self, wanted: int) -> set[int]:
@@ -306,7 +314,8 @@ class Generations(OverlappingRotation):
         if wanted > self.live:
             # Clients may be using a restored credential, so it stays until K-ORC has looked for it in Keystone.
             kept.update(self.with_origin(GenerationOrigin.UNCHECKED))
-            # Without its child, a number whose name is taken would be wanted again before a higher one is live.
+            # Keep children that failed with a name conflict until a higher generation is live. Otherwise, their numbers
+            # would be tried again.
             kept.update(number for number in self.credentials if number > self.live and self._is_name_taken(number))
         return kept
 
@@ -318,7 +327,8 @@ class Generations(OverlappingRotation):
             return True
         is_accepted_trial = number > self.live and self.successor_is_trial and bool(self.id_of(number))
         if is_accepted_trial and not self._still_has_roles(number, ROLES):
-            return True  # the user has lost another role since
+            # The trial credential is outdated, because the user has lost another role since it was created.
+            return True
         return super().is_unusable(number)
 
     def deserves_grace(self, number: int) -> bool:
@@ -331,7 +341,8 @@ class Generations(OverlappingRotation):
         It returns None if there is no sign of any, and an empty text after a restore that may have left unknown ones.
         """
         numbers = [number for number in self.credentials if self._is_name_taken(number)]
-        # The live generation has lost its child. A lockout deletes that too, but revokes the credential with it.
+        # If the live credential's K-ORC object is gone, the credential may remain in Keystone, unless a lockout has
+        # revoked it.
         if self.live not in self.credentials and self.live > self.revoked:
             numbers.append(self.live)
         if not numbers and not any(map(self._is_from_backup, self.credentials)):
@@ -350,7 +361,7 @@ class Generations(OverlappingRotation):
         if not self._is_from_backup(number):
             return GenerationOrigin.RECREATED if self._has_new_id(number) else GenerationOrigin.THIS_ORDER
         if id_ := self.id_of(number):
-            # Clients have the id of a credential that K-ORC has found again. Any other id is that of a new one.
+            # A known ID means that K-ORC found the original credential. Any other ID means that it created a new one.
             was_delivered = id_ in (self.status.id, self.status.previous_id) or self.is_delivered(number)
             return GenerationOrigin.RESTORED if was_delivered else GenerationOrigin.RECREATED
 
@@ -377,7 +388,8 @@ class Generations(OverlappingRotation):
             return True
         resource = child.spec.get("resource") or {}
         made_for = _UID.search(resource.get("description", ""))
-        return made_for is not None and made_for[0] != self.seen.uid  # CobaltCore records no uid
+        # A description without a UID comes from CobaltCore, and does not indicate a restore.
+        return made_for is not None and made_for[0] != self.seen.uid
 
     def _has_other_restriction(self, number: int) -> bool:
         ordered = self.terms.restriction.text if self.terms.restriction else ""
@@ -403,7 +415,9 @@ class Generations(OverlappingRotation):
         """True if Keystone has refused the generation because an earlier credential of this order has its name."""
         is_new_order = not self.live and self.leftovers_of(number) is None
         if is_new_order:
-            return False  # the other credential is a foreign one, so the order reports the conflict
+            # A new order has no earlier credentials, so a conflict involves someone else's credential and must be
+            # reported.
+            return False
         return korc.conflicts(self.credentials[number])
 
     @property
@@ -411,7 +425,9 @@ class Generations(OverlappingRotation):
         """Returns the ids of the roles that the live credential was made with."""
         child = self.credentials.get(self.live)
         if child is None or ROLES not in child.metadata.annotations:
-            return self.terms.roles  # see `legacy.record_roles`
+            # Credentials from earlier releases do not record their roles. Assume the current ones, as
+            # `legacy.record_roles` does.
+            return self.terms.roles
         return frozenset(child.metadata.annotations[ROLES].split(","))
 
 

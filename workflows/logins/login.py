@@ -5,8 +5,8 @@ Secret has its `clouds.yaml` only while that is safe to use. The document is wit
 replaced, and once Keystone has refused it. K-ORC then fails without a request, and the plane's admin does the deleting.
 
 A refused login is recorded on the Secret, and is offered again once the password or the user's roles have changed, or
-when `refusal` has a try due. Keystone refuses a disabled user or project in the same words. Two imports show that case,
-which ends once both are enabled.
+when `rejected_password` schedules a retry. Keystone returns the same error for a disabled user or project. Two imports
+detect that case, which ends once both are enabled.
 """
 
 from __future__ import annotations
@@ -100,24 +100,28 @@ def decide_login(
         return ChildState(
             phase=Phase.REFUSED, message=describe_foreign_child(SECRET, live.metadata.namespace, live.metadata.name)
         )
-    offered = live.data.get(DOCUMENT, "") if live else ""  # the fingerprint of the document that K-ORC can read now
+    # `offered` is the fingerprint of the clouds.yaml that K-ORC can currently read, or empty if there is none.
+    offered = live.data.get(DOCUMENT, "") if live else ""
     wanted = login.content[DOCUMENT]
-    senders = _senders(login.children, seen)
+    senders = _children_using_password(login.children, seen)
 
     if offered and any(korc.login_refused(child) for child in senders):
-        # The login is taken away at once, because K-ORC would repeat it until Keystone locks the user out.
-        return _refused(login, "", seen, _record_refusal(login, offered, seen.now))
+        # Remove the rejected password from the Secret immediately, because K-ORC would retry it until Keystone locks
+        # the user out.
+        return _rejected_state(login, "", seen, _record_refusal(login, offered, seen.now))
     if live is not None and not offered and live.metadata.annotations.get(REFUSED) == login.digest(wanted):
-        # Keystone has refused exactly this login before, so it is not offered again while the cause lasts.
-        return _after_refusal(login, live, seen)
+        # Keystone has already rejected this exact credential, so look for the cause instead of giving it to K-ORC
+        # again.
+        return _diagnose_rejection(login, live, seen)
 
     if _waits_for_password(login, needed_since, seen.now):
-        # A login that K-ORC is not about to use can stay, because it cannot cause a refusal.
+        # Remove the old password only if K-ORC is about to use it, because an unused password cannot cause a failed
+        # attempt.
         may_be_sent = bool(senders) or revoking
-        writes = (_emptied(login.secret),) if offered and may_be_sent else ()
+        writes = (_remove_clouds_yaml(login.secret),) if offered and may_be_sent else ()
         return ChildState(phase=Phase.WAITING, message="Waiting for the user's password to be rotated.", writes=writes)
     if senders and offered != wanted:
-        return _end_former_login(login, senders, seen, is_offered=bool(offered))
+        return _retire_old_password(login, senders, seen, is_offered=bool(offered))
     return _decide_content(login, live)
 
 
@@ -129,8 +133,8 @@ def withdraw(children: Manifests, seen: Observed, *, revoking: bool = False) -> 
     live = children.own(SECRET, LOGIN, seen)
     if live is None or DOCUMENT not in live.data:
         return ()
-    if revoking or _senders(children, seen):
-        return (_emptied(children.child(SECRET, LOGIN)),)
+    if revoking or _children_using_password(children, seen):
+        return (_remove_clouds_yaml(children.child(SECRET, LOGIN)),)
     return ()
 
 
@@ -152,7 +156,7 @@ def is_probed(secret: Child | None) -> bool:
     return secret is not None and is_refused(secret) and secret.metadata.annotations.get(CAUSE) != _PASSWORD
 
 
-def _senders(children: Manifests, seen: Observed) -> list[Child]:
+def _children_using_password(children: Manifests, seen: Observed) -> list[Child]:
     """Returns the children that use the user's login, and on which K-ORC is at work or reports that it was refused."""
     secret_name = children.name(LOGIN)
     senders = []
@@ -160,7 +164,7 @@ def _senders(children: Manifests, seen: Observed) -> list[Child]:
         credentials_ref = child.spec.get("cloudCredentialsRef") or {}
         if credentials_ref.get("secretName") != secret_name:
             continue
-        # K-ORC names the Secret only if it cannot read a login from it.
+        # K-ORC's message mentions the Secret only if K-ORC cannot read a clouds.yaml from it.
         misses_document = secret_name in korc.latest_message(child)
         is_at_work = not korc.idle(child) and not misses_document
         if is_at_work or korc.login_refused(child):
@@ -171,12 +175,12 @@ def _senders(children: Manifests, seen: Observed) -> list[Child]:
 def _waits_for_password(login: Login, needed_since: datetime | None, now: datetime) -> bool:
     """True if the login must not be used now, because the user's password is being replaced or is about to be."""
     if login.password is PasswordState.DUE:
-        # That rotation may itself wait for days, and must not hold the credentials up as long.
+        # Wait only briefly, because the password rotation itself can be blocked for days.
         return needed_since is None or now - needed_since < _PATIENCE
     return login.password is PasswordState.CHANGING
 
 
-def _end_former_login(login: Login, senders: Sequence[Child], seen: Observed, *, is_offered: bool) -> ChildState:
+def _retire_old_password(login: Login, senders: Sequence[Child], seen: Observed, *, is_offered: bool) -> ChildState:
     """Takes an outdated `clouds.yaml` out of the Secret, and waits until K-ORC reports it missing on each of `senders`.
 
     Only then is the new one written. Otherwise a refusal of the old login could be taken for one of the new login.
@@ -184,8 +188,9 @@ def _end_former_login(login: Login, senders: Sequence[Child], seen: Observed, *,
     is_offered  the Secret still has the outdated `clouds.yaml`
     """
     if is_offered:
-        writes: tuple[Write, ...] = (_emptied(login.secret),)
-    else:  # a child at which K-ORC has stopped keeps its old error until K-ORC tries again
+        writes: tuple[Write, ...] = (_remove_clouds_yaml(login.secret),)
+    else:
+        # Make K-ORC retry the children that it has given up on, because they keep their old error until then.
         writes = tuple(unlatch(child, seen.now) for child in senders if korc.idle(child))
     return ChildState(
         phase=Phase.WAITING, message="Waiting for K-ORC to stop using the user's previous credential.", writes=writes
@@ -195,7 +200,8 @@ def _end_former_login(login: Login, senders: Sequence[Child], seen: Observed, *,
 def _decide_content(login: Login, live: Child | None) -> ChildState:
     if live is None or not includes(live.data, login.content):
         update = write(WriteOperation.APPLY, login.secret)
-    elif CACERT in live.data and CACERT not in login.content:  # the plane no longer has a CA of its own
+    elif CACERT in live.data and CACERT not in login.content:
+        # The ControlPlane no longer has a custom CA, so remove it from the Secret.
         update = patch(login.secret, {"data": {CACERT: None}})
     else:
         return ChildState(phase=Phase.READY)
@@ -211,7 +217,7 @@ def _record_refusal(login: Login, document: str, now: datetime) -> Write:
     return patch(login.secret, change, log="Keystone rejected authentication as the user")
 
 
-def _after_refusal(login: Login, live: Child, seen: Observed) -> ChildState:
+def _diagnose_rejection(login: Login, live: Child, seen: Observed) -> ChildState:
     """Returns the FAILED state of a refused login, with the writes that find and record the cause.
 
     If the cause was a disabled user or project and both are enabled now, the record is removed, and the login is tried
@@ -220,39 +226,42 @@ def _after_refusal(login: Login, live: Child, seen: Observed) -> ChildState:
     recorded_cause = live.metadata.annotations.get(CAUSE, "")
     refusal = login.refusal(seen)
     if refusal is not None and (retry := refusal.retry()):
-        return _refused(login, recorded_cause, seen, retry)
+        return _rejected_state(login, recorded_cause, seen, retry)
     if recorded_cause == _PASSWORD:
-        return _refused(login, recorded_cause, seen)
-    user = _imported(login, KORC_USER, login.user_id, seen)
-    project = _imported(login, KORC_PROJECT, login.project_id, seen)
+        return _rejected_state(login, recorded_cause, seen)
+    user = _import_by_id(login, KORC_USER, login.user_id, seen)
+    project = _import_by_id(login, KORC_PROJECT, login.project_id, seen)
     if not (user.ready and project.ready):
-        return _refused(login, recorded_cause, seen, *user.writes, *project.writes)
+        return _rejected_state(login, recorded_cause, seen, *user.writes, *project.writes)
 
     if _is_disabled(user.child):
         cause = "user"
     elif _is_disabled(project.child):
         cause = "project"
-    elif recorded_cause:  # one of them was disabled, and is enabled again
+    elif recorded_cause:
+        # The user or project has been enabled again. Clear the recorded rejection, so that K-ORC retries.
         lift = patch(login.secret, {"metadata": {"annotations": dict(NO_REFUSAL)}})
-        return _refused(login, recorded_cause, seen, lift)
+        return _rejected_state(login, recorded_cause, seen, lift)
     else:
         cause = _PASSWORD
 
     if cause == recorded_cause:
-        return _refused(login, cause, seen)
-    return _refused(login, cause, seen, annotate(login.secret, CAUSE, cause))
+        return _rejected_state(login, cause, seen)
+    return _rejected_state(login, cause, seen, annotate(login.secret, CAUSE, cause))
 
 
-def _imported(login: Login, kind: Kind, id_: str, seen: Observed) -> ChildState:
+def _import_by_id(login: Login, kind: Kind, id_: str, seen: Observed) -> ChildState:
     """Imports the user or the project by its id. Once the state is ready, its child shows whether that is enabled."""
     children = login.children
-    if not lookup.is_importable(id_):  # it counts as enabled
+    if not lookup.is_importable(id_):
+        # K-ORC cannot import this ID, so assume that the resource is enabled.
         return ChildState(phase=Phase.READY)
     body = children.child(kind, f"{LOGIN}-{kind.kind.lower()}{lookup.PROBE}")
     probe = lookup.importing(body, children.plane.cred_ref, {"id": id_})
     state = lookup.prove(probe, "", children.marks, seen)
     if state.ready and state.child is not None and not korc.up_to_date(state.child):
-        return ChildState(phase=Phase.WAITING)  # an id alone does not show whether the resource is enabled
+        # Wait for the full status, because the ID alone does not show whether the resource is enabled.
+        return ChildState(phase=Phase.WAITING)
     return state
 
 
@@ -260,7 +269,7 @@ def _is_disabled(probe: Child | None) -> bool:
     return probe is not None and probe.status.resource.get("enabled") is not True
 
 
-def _refused(login: Login, cause: str, seen: Observed, *writes: Write) -> ChildState:
+def _rejected_state(login: Login, cause: str, seen: Observed, *writes: Write) -> ChildState:
     """Returns the failed state. `cause` is a value of the annotation `CAUSE`, or empty while that is unknown."""
     message = f"Keystone rejected authentication as user {login.user_id} on project {login.project_id} with 401"
     if cause in _DISABLED:
@@ -268,9 +277,10 @@ def _refused(login: Login, cause: str, seen: Observed, *writes: Write) -> ChildS
     elif refusal := login.refusal(seen):
         message += f". {refusal.message(login.order_id, login.user_order_id)}"
     else:
-        message += "."  # the refusal has yet to be recorded
+        # The rejection is not recorded on the Secret yet, so there is no retry time to report.
+        message += "."
     return ChildState(phase=Phase.FAILED, message=message, writes=writes)
 
 
-def _emptied(secret: Body) -> Write:
+def _remove_clouds_yaml(secret: Body) -> Write:
     return patch(secret, {"data": {DOCUMENT: None}})

@@ -94,7 +94,7 @@ def is_unusable(children: Manifests, user: Child, delivered: Body, seen: Observe
     current = seen.of(secret(children, number))
     if current is None or not _has_password(current):
         return True
-    return MAYBE_RECORDED in current.metadata.annotations or _is_earlier_orders(current, delivered, seen)
+    return MAYBE_RECORDED in current.metadata.annotations or _is_from_earlier_order(current, delivered, seen)
 
 
 def any_of_another_order(children: Manifests, seen: Observed) -> bool:
@@ -115,7 +115,7 @@ def decide_secret(
     children: Manifests, number: int, user: Child | None, seen: Observed, *, adopt: bool = False
 ) -> ChildState:
     """Creates or repairs this generation's Secret. The state is ready once the User may refer to it."""
-    # A User that waits for its first password may have come out of a backup, without its Secrets and its status.
+    # A User without an applied password may have been restored from a backup, so it may already exist in Keystone.
     taken_over = adopt if user is None else not applied_password(user)
     manifest = secret(children, number, taken_over=taken_over, uid=seen.uid)
     live = seen.of(manifest)
@@ -130,7 +130,8 @@ def decide_secret(
         return ChildState(phase=Phase.READY)
 
     if user is None and adopt and MAYBE_RECORDED not in live.metadata.annotations:
-        # The Secret was made before `adopt` was set, and K-ORC will only record its password.
+        # The Secret predates `adopt`. Annotate it, because K-ORC records an adopted user's first password without
+        # setting it in Keystone.
         message = f"Updating {mention(manifest)}, because the order is now set to adopt an existing Keystone user."
     elif not _has_password(live):
         # A missing password cannot have been applied, so it is safe to fill in.
@@ -173,7 +174,8 @@ def keeps_refusing(children: Manifests, user: Child, seen: Observed) -> bool:
     is_changing = bool(applied_password(user)) and not is_applied(children, user, number)
     if not is_changing or has_expired(user, seen.now):
         return False
-    if korc.http_status(korc.latest_message(user)) is None:  # Keystone has not answered, so it has not refused
+    if korc.http_status(korc.latest_message(user)) is None:
+        # An error without an HTTP status means that Keystone did not respond, which is not a rejection.
         return False
     next_secret = seen.of(secret(children, number))
     created_at = next_secret.metadata.creation_timestamp if next_secret else None
@@ -212,8 +214,9 @@ def _record_uid(children: Manifests, number: int, delivered: Body, seen: Observe
     live = children.own(SECRET, f"{STEM}{number}", seen)
     if live is None or live.deleting or live.metadata.annotations.get(ORDER_UID, "") == seen.uid:
         return ()
-    if _is_earlier_orders(live, delivered, seen):
-        return ()  # it is about to be replaced
+    if _is_from_earlier_order(live, delivered, seen):
+        # Do not mark an earlier order's password as ours, because it is about to be replaced.
+        return ()
     return (annotate(secret(children, number), ORDER_UID, seen.uid),)
 
 
@@ -221,7 +224,7 @@ def _records_another_uid(live: Child, seen: Observed) -> bool:
     return live.metadata.annotations.get(ORDER_UID, seen.uid) != seen.uid
 
 
-def _is_earlier_orders(live: Child, delivered: Body, seen: Observed) -> bool:
+def _is_from_earlier_order(live: Child, delivered: Body, seen: Observed) -> bool:
     """True if an earlier order of the same name has made the password in `live`, so that it has to be replaced.
 
     It is False if this order's `delivered` Secret has that password already, as after a restore.
@@ -233,6 +236,7 @@ def _is_earlier_orders(live: Child, delivered: Body, seen: Observed) -> bool:
 
 
 def _has_password(live: Child) -> bool:
-    if live.partial:  # only its metadata was read
+    if live.partial:
+        # Only the Secret's metadata was read, so assume that it has a password.
         return True
     return bool(live.data.get("password"))

@@ -73,8 +73,10 @@ class Restriction:
 
     def imports(self, children: Manifests, number: int, live: Child | None, seen: Observed) -> RestrictionImports:
         """Builds the imports of generation `number`. `live` is the child of the live generation."""
-        roles = {role: _import(children, KORC_ROLE, number, "name", role) for role in self.roles}
-        services = {rule.service: _import(children, KORC_SERVICE, number, "type", rule.service) for rule in self.rules}
+        roles = {role: _import_manifest(children, KORC_ROLE, number, "name", role) for role in self.roles}
+        services = {
+            rule.service: _import_manifest(children, KORC_SERVICE, number, "type", rule.service) for rule in self.rules
+        }
         for kind, name in references(live) if live else ():
             suffix = name.removeprefix(children.marks.prefix)
             child = children.own(kind, suffix, seen)
@@ -88,7 +90,8 @@ class Restriction:
     def resource(self, imports: RestrictionImports, seen: Observed) -> dict[str, Any]:
         """Returns the fields for the `spec.resource` of a credential whose imports have resolved."""
         resource: dict[str, Any] = {}
-        # Keystone finds one role under several spellings, and answers 409 if a credential has a role twice.
+        # Deduplicate the roles by ID. Several spellings can match one role, and Keystone returns 409 if a credential
+        # lists a role twice.
         by_id = {role.status.id: role.metadata.name for role in map(seen.of, imports.roles.values()) if role}
         if self.roles:
             resource["roleRefs"] = sorted(by_id.values())
@@ -115,6 +118,6 @@ def lacks_role(credential: Child) -> bool:
     return "unassigned role" in message or "Could not find role" in message
 
 
-def _import(children: Manifests, kind: Kind, number: int, field: str, value: str) -> Body:
+def _import_manifest(children: Manifests, kind: Kind, number: int, field: str, value: str) -> Body:
     suffix = f"{IMPORT}{kind.kind.lower()}-v{number}-{fingerprint(value.encode())[:12]}"
     return imported(children, kind, suffix, {field: value})

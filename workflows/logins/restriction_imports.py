@@ -53,8 +53,10 @@ def await_imports(generations: Generations, number: int) -> ChildState | None:
     if state.phase is not Phase.FAILED:
         return state
     if generations.live and not generations.defect:
-        return replace(state, phase=Phase.WAITING)  # an outage fails a search too, and the live generation is right
-    return _with_live(generations, state)
+        # Report a wait instead of a failure, because the live credential still works and an outage can also make the
+        # search fail.
+        return replace(state, phase=Phase.WAITING)
+    return _with_live_credential_note(generations, state)
 
 
 def _decide_import(generations: Generations, body: Body) -> ChildState:
@@ -63,7 +65,8 @@ def _decide_import(generations: Generations, body: Body) -> ChildState:
     child = state.child
     if child is None or child.deleting or state.ready or state.phase is Phase.REFUSED:
         return state
-    if korc.vanished(child):  # another role or service may have taken its place
+    if korc.vanished(child):
+        # The role or service was deleted. Recreate the import, because a replacement may exist.
         return replace(state, phase=Phase.WAITING, writes=(write(WriteOperation.DELETE, body),))
 
     filter_ = korc.import_filter(child)
@@ -84,7 +87,7 @@ def _decide_import(generations: Generations, body: Body) -> ChildState:
             f"K-ORC has found the {sought} ({child.status.id}) for {field}, but cannot report it. The usual cause is a"
             " description that is too long for K-ORC. Ask the platform team to shorten it to 255 characters."
         )
-        # K-ORC's own pauses grow to a quarter of an hour.
+        # Recreate a stale import to retry it, because K-ORC's own backoff grows to about 15 minutes.
         return ChildState(phase=Phase.FAILED, message=message, writes=repeat_if_stale(body, child, seen))
     else:
         return state
@@ -101,7 +104,7 @@ def refusal(generations: Generations, number: int) -> ChildState | None:
         f" spec.roles ({', '.join(restriction.roles)}). Order that role with a KeystoneRoleAssignment, or correct"
         " spec.roles."
     )
-    return _with_live(generations, ChildState(phase=Phase.FAILED, message=message))
+    return _with_live_credential_note(generations, ChildState(phase=Phase.FAILED, message=message))
 
 
 def check_paths(generations: Generations) -> ChildState | None:
@@ -137,7 +140,7 @@ def pass_trial(generations: Generations) -> ChildState:
     return ChildState(phase=Phase.WAITING, writes=(annotate(live, SUFFICIENT_ROLES, generations.terms.role_list),))
 
 
-def _with_live(generations: Generations, state: ChildState) -> ChildState:
+def _with_live_credential_note(generations: Generations, state: ChildState) -> ChildState:
     """Adds to the message what is wrong with the credential that clients have meanwhile."""
     if not generations.live:
         return state

@@ -39,7 +39,8 @@ def rotation_cause(
     scheduled  the result of `is_due`
     """
     if not passwords.applied_password(user):
-        return RotationCause.NONE  # K-ORC may record the first password that it reads without setting it in Keystone
+        # Wait until K-ORC reports a first password, because it may record that password without setting it in Keystone.
+        return RotationCause.NONE
     if requested:
         return RotationCause.REQUESTED
     if passwords.is_unusable(children, user, delivered, seen):
@@ -76,15 +77,17 @@ def before_expiry(user: Child, set_at: datetime | None) -> datetime | None:
         return None
     life = expiry - set_at
     if life < _SHORTEST_LIFE:
-        # With `change_password_upon_first_use`, every password expires as it is set. The next one would be no better.
+        # With `change_password_upon_first_use`, every password expires immediately, so rotating would not help.
         return None
-    return whole_seconds(expiry - life / 5)  # the last fifth is left for repairs
+    # Rotate after 80% of the password's lifetime, which leaves time to fix a failed rotation.
+    return whole_seconds(expiry - life / 5)
 
 
 def is_due(children: Manifests, user: Child, at: datetime | None, reported: int | None, now: datetime) -> bool:
     """True if the rotation that is scheduled for `at` may begin. `reported` is the generation in the order's status."""
     if at is None or at > now:
         return False
-    # While the status or Keystone lags behind the User, `at` belongs to the rotation that has just happened.
+    # Wait until the status and Keystone have the User's current generation. Until then, `at` refers to the rotation
+    # that has just happened.
     current = passwords.generation_of(user)
     return reported == current and passwords.is_applied(children, user, current)

@@ -74,7 +74,7 @@ def decide_credential(order: DatabaseOrder, seen: Observed, report: ServerReport
     """Returns `DatabaseReady`, the status and the next writes."""
     requests = _record_requests(order, seen, report)
     fields = {"roleName": order.role_name}
-    if revoked_up_to := _recorded(order, seen, REVOKED_UP_TO):
+    if revoked_up_to := _recorded_annotation(order, seen, REVOKED_UP_TO):
         fields["credentialsRevokedUpTo"] = revoked_up_to
 
     obstacle = (
@@ -96,9 +96,9 @@ def decide_credential(order: DatabaseOrder, seen: Observed, report: ServerReport
     if report.lost_at is not None and seen.now < report.lost_at + LOSS_REPORTED:
         message += f" {_describe_loss(report.lost_at)}"
     if report.lost_key:
-        message += f" {_describe_lost_mark(order, report.lost_key)}"
-    if revoked_up_to and revoked_up_to == _recorded(order, seen, CONNECTIONS_LEFT):
-        message += f" {_recorded(order, seen, CONNECTIONS_REMARK) or OPEN_CONNECTIONS}"
+        message += f" {_describe_missing_owner_comment(order, report.lost_key)}"
+    if revoked_up_to and revoked_up_to == _recorded_annotation(order, seen, CONNECTIONS_LEFT):
+        message += f" {_recorded_annotation(order, seen, CONNECTIONS_REMARK) or OPEN_CONNECTIONS}"
     verdict = Verdict(
         type=reasons.DATABASE_READY,
         status=True,
@@ -128,7 +128,7 @@ def must_revoke(order: DatabaseOrder, seen: Observed) -> bool:
 
     The record prevents a second revocation, which would end the new credential too.
     """
-    return bool(order.revokes) and order.revokes != _recorded(order, seen, REVOKED_UP_TO)
+    return bool(order.revokes) and order.revokes != _recorded_annotation(order, seen, REVOKED_UP_TO)
 
 
 def revocation_due() -> Decision:
@@ -179,22 +179,23 @@ def _check_children(order: DatabaseOrder, seen: Observed) -> Decision | None:
     ):
         state = decide_declared(body, marks, seen)
         if not state.ready or state.child is None:
-            return _not_as_declared(body, reason, state)
+            return _report_outdated_child(body, reason, state)
         if body["kind"] == VAULT_DYNAMIC_SECRET:
-            continue  # a generator has no controller that would report on it
+            # Do not wait for the VaultDynamicSecret, because no controller sets its status.
+            continue
         if not is_true(state.child.status.conditions, "Ready"):
-            # A credential that is about to expire matters more than the controller's message.
-            return _check_age(order, seen) or _not_reported_ready(order, body, reason, state)
+            # Report an overdue refresh ahead of the controller's message, because the credential is about to expire.
+            return _check_age(order, seen) or _report_unready_child(order, body, reason, state)
     return None
 
 
-def _not_as_declared(body: Body, reason: str, state: ChildState) -> Decision:
+def _report_outdated_child(body: Body, reason: str, state: ChildState) -> Decision:
     if state.phase is Phase.REFUSED and body["kind"] == DATABASE:
         return refuse(reasons.COLLISION, state.message)
     return replace(wait(reason, state.message), writes=state.writes, linger=state.phase is Phase.WAITING)
 
 
-def _not_reported_ready(order: DatabaseOrder, body: Body, reason: str, state: ChildState) -> Decision:
+def _report_unready_child(order: DatabaseOrder, body: Body, reason: str, state: ChildState) -> Decision:
     message = f"{mention(body)} is not Ready{ready_detail(state.child)}"
     if body["kind"] == EXTERNAL_SECRET:
         meta = body["metadata"]
@@ -239,7 +240,7 @@ def _check_access(order: DatabaseOrder, seen: Observed, dropped_user: str) -> De
     user = secret.data["username"]
     body = manifests.external_secret(order)
     message = f"The delivered user was revoked or dropped in MariaDB. {mention(body)} has not fetched a new one yet."
-    if user == _recorded(order, seen, REVOKED):
+    if user == _recorded_annotation(order, seen, REVOKED):
         return replace(wait(reasons.WAITING_FOR_CREDENTIALS, message), linger=True)
     if user == dropped_user:
         request = annotate(body, REVOKED, user)
@@ -254,7 +255,7 @@ def _describe_loss(lost_at: datetime) -> str:
     )
 
 
-def _describe_lost_mark(order: DatabaseOrder, key: str) -> str:
+def _describe_missing_owner_comment(order: DatabaseOrder, key: str) -> str:
     return (
         "The schema is missing the comment that identifies its owner, for example after a DROP DATABASE. As a result,"
         " deletionPolicy Delete would keep its data, and a recreated order could not reclaim it. Run this statement"
@@ -271,7 +272,8 @@ def _record_requests(order: DatabaseOrder, seen: Observed, report: ServerReport)
         annotations[REFRESH_PASSED_ON] = rfc3339(seen.now)
     secret = seen.of(manifests.credentials(order))
     if REVOKED_UP_TO in annotations and secret is not None and secret.data.get("username"):
-        annotations[REVOKED] = secret.data["username"]  # the order is not Ready until another user is fetched
+        # Record the revoked database user, so that the order is not Ready until External Secrets has fetched a new one.
+        annotations[REVOKED] = secret.data["username"]
     if REVOKED_UP_TO in annotations and report.connections_left:
         annotations[CONNECTIONS_LEFT] = annotations[REVOKED_UP_TO]
         annotations[CONNECTIONS_REMARK] = report.connections_left
@@ -280,9 +282,9 @@ def _record_requests(order: DatabaseOrder, seen: Observed, report: ServerReport)
 
 def _refresh_postponed_to(order: DatabaseOrder, seen: Observed) -> datetime | None:
     """Returns when a new value of the annotation `REFRESH` is served, if it has come too soon after the last one."""
-    if not order.refresh or order.refresh == _recorded(order, seen, REFRESH):
+    if not order.refresh or order.refresh == _recorded_annotation(order, seen, REFRESH):
         return None
-    last = parsed(_recorded(order, seen, REFRESH_PASSED_ON) or "")
+    last = parsed(_recorded_annotation(order, seen, REFRESH_PASSED_ON) or "")
     if last is None or seen.now >= last + REFRESH_PAUSE:
         return None
     return last + REFRESH_PAUSE
@@ -296,7 +298,7 @@ def _annotations(order: DatabaseOrder, seen: Observed) -> dict[str, str] | None:
     return external_secret.metadata.annotations
 
 
-def _recorded(order: DatabaseOrder, seen: Observed, annotation: str) -> str | None:
+def _recorded_annotation(order: DatabaseOrder, seen: Observed, annotation: str) -> str | None:
     return (_annotations(order, seen) or {}).get(annotation)
 
 

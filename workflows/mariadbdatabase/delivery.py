@@ -73,14 +73,14 @@ def no_address(order: DatabaseOrder) -> Decision:
     """Returns the refusal for an order for which `address` has returned None."""
     plane = order.plane
     if endpoint := plane.published_database_endpoint:
-        return _refuse(
+        return _report_rejected(
             reasons.DELIVERY_ERROR,
             f"spec.infrastructure.publishedDatabaseEndpoint of ControlPlane {plane.key} is {endpoint!r}, which is not"
             " HOST:PORT with a port from 1 to 65535 ([HOST]:PORT for IPv6).",
         )
     inside = service(order.mariadb, plane.keystone_namespace, {})
     where = f"cluster {order.ref.cluster!r}" if order.ref.cluster else "the management cluster"
-    return _refuse(
+    return _report_rejected(
         reasons.NOT_PUBLISHED,
         f"The order is on {where}, which cannot reach {inside.host}:{inside.port}. Set"
         f" spec.infrastructure.publishedDatabaseEndpoint of ControlPlane {plane.key} to a reachable address.",
@@ -117,10 +117,10 @@ def decide_delivery(order: DatabaseOrder, content: SecretContent, live: Child | 
     """Returns `DeliveryReady`, the status and the next write. `live` is the Secret beside the order."""
     if CA in content.data and not content.data[CA]:
         message = f"The database uses TLS, but {_describe_ca_secret(order.plane)} has no {CA} to deliver."
-        return _wait(reasons.WAITING_FOR_CA, message)
+        return _report_waiting(reasons.WAITING_FOR_CA, message)
     if not all(content.data.get(key) for key in LOGIN_KEYS):
         message = f"{mention(manifests.credentials(order))} is missing the username or password."
-        return _wait(reasons.WAITING_FOR_CREDENTIALS, message)
+        return _report_waiting(reasons.WAITING_FOR_CREDENTIALS, message)
 
     wanted = WantedSecret(
         order=order.ref,
@@ -130,10 +130,10 @@ def decide_delivery(order: DatabaseOrder, content: SecretContent, live: Child | 
         credential_keys=KEYS,
     )
     undelivered = decide_secret(wanted, live, waiting=reasons.WAITING_FOR_CREDENTIALS, log="credential delivered")
-    return undelivered or _delivered(order, wanted, content)
+    return undelivered or _report_delivered(order, wanted, content)
 
 
-def _delivered(order: DatabaseOrder, wanted: WantedSecret, content: SecretContent) -> Decision:
+def _report_delivered(order: DatabaseOrder, wanted: WantedSecret, content: SecretContent) -> Decision:
     to = content.address
     keys = (*KEYS, *(key for key in (CA, URL_KEY) if key in content.data))
     status = MariaDBDatabaseStatus(
@@ -179,7 +179,8 @@ def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Live
     """Describes the delivered credential for `rotate`. Its generation is the Unix time at which it was fetched."""
     connections = _CLOSED_CONNECTIONS
     for condition in status.get("conditions") or ():
-        _, beginning, rest = condition.get("message", "").partition(MAY_STAY_OPEN)  # the remark ends its message
+        # The warning about open connections is always the last part of the message, so take everything from its start.
+        _, beginning, rest = condition.get("message", "").partition(MAY_STAY_OPEN)
         if beginning:
             connections = beginning + rest
     return LiveCredential(
@@ -206,9 +207,9 @@ def _unix_time(text: str) -> int:
     return int(time.timestamp()) if time else 0
 
 
-def _refuse(reason: str, message: str) -> Decision:
+def _report_rejected(reason: str, message: str) -> Decision:
     return Decision(verdict=not_ready(reasons.DELIVERY_READY, reason, message, REFRESH_SECONDS))
 
 
-def _wait(reason: str, message: str) -> Decision:
+def _report_waiting(reason: str, message: str) -> Decision:
     return Decision(verdict=not_ready(reasons.DELIVERY_READY, reason, message, WAIT_SECONDS))

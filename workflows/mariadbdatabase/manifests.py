@@ -188,7 +188,7 @@ def reported_claim(ref: OrderRef, order: ObservedOrder, plane: ControlPlane | No
 
 def claim_of(plane_key: str, cluster: str, namespace: str, mariadb: str, schema_name: str) -> str:
     """Returns the name of the Lease that claims a schema on this MariaDB."""
-    # Hex keeps the case of the name, because only the server decides whether case matters.
+    # Hex-encode the name so that `claim_name` preserves its case, because schema names can be case-sensitive.
     return claim_name(plane_key, "Database", f"{cluster}/{namespace}/{mariadb}", schema_name.encode().hex())
 
 
@@ -249,7 +249,7 @@ def generator(order: DatabaseOrder) -> Body:
     if order.bao.auth_namespace is not None:
         provider["auth"]["namespace"] = order.bao.auth_namespace
     spec = {"path": creds_path(order.role_name), "method": "GET", "provider": provider}
-    return {"kind": VAULT_DYNAMIC_SECRET, "metadata": _beside_the_plane(order), "spec": spec}
+    return {"kind": VAULT_DYNAMIC_SECRET, "metadata": _metadata_in_plane_namespace(order), "spec": spec}
 
 
 def external_secret(order: DatabaseOrder) -> Body:
@@ -268,7 +268,7 @@ def external_secret(order: DatabaseOrder) -> Body:
         },
         "dataFrom": [{"sourceRef": {"generatorRef": generator_ref}}],
     }
-    return {"kind": EXTERNAL_SECRET, "metadata": _beside_the_plane(order), "spec": spec}
+    return {"kind": EXTERNAL_SECRET, "metadata": _metadata_in_plane_namespace(order), "spec": spec}
 
 
 def credentials(order: DatabaseOrder) -> Body:
@@ -280,6 +280,6 @@ def delivered(order: DatabaseOrder) -> Body:
     return delivered_secret(order.ref, order.uid, order.namespace_uid, order.inherited)
 
 
-def _beside_the_plane(order: DatabaseOrder) -> Body:
+def _metadata_in_plane_namespace(order: DatabaseOrder) -> Body:
     name = credentials_name(order.ref)
     return {"name": name, "namespace": order.plane.namespace, "labels": ownership_labels(order.ref)}

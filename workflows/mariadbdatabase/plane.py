@@ -10,12 +10,12 @@ from workflows.declaration.plane import AwaitedDependency, Location, PlaneRequir
 from workflows.mariadbdatabase import delivery, gates, reasons
 
 
-def _server(plane: ControlPlane) -> Location:
+def _mariadb_location(plane: ControlPlane) -> Location:
     name = plane.database.cluster_ref.name if plane.database else ""
     return plane.keystone_cluster, plane.keystone_namespace, name
 
 
-def _secrets(plane: ControlPlane) -> Iterator[Location]:
+def _ca_secrets(plane: ControlPlane) -> Iterator[Location]:
     if authority := delivery.ca_secret(plane):
         yield plane.keystone_cluster, plane.keystone_namespace, authority
 
@@ -31,11 +31,11 @@ PLANE_USE = PlaneRequirements(
         "infrastructure.published_messaging_endpoint",
     ),
     remote_only=("infrastructure.published_database_endpoint",),
-    secrets=_secrets,
+    secrets=_ca_secrets,
     awaits={
         AwaitedDependency.NAME: (reasons.COLLISION,),
         AwaitedDependency.CLIENT_CERTIFICATE: (reasons.WAITING_FOR_CERTIFICATE, reasons.OPENBAO_ERROR),
         AwaitedDependency.OPENBAO: (reasons.OPENBAO_ERROR,),
-        Server(MARIADB, _server): (reasons.CLUSTER_NOT_READY,),
+        Server(MARIADB, _mariadb_location): (reasons.CLUSTER_NOT_READY,),
     },
 )

@@ -5,13 +5,13 @@ from __future__ import annotations
 DATABASE_READY = "DatabaseReady"
 DELIVERY_READY = "DeliveryReady"
 
-# Either condition
+# Reasons for both conditions
 DYNAMIC_UNAVAILABLE = "DynamicCredentialsUnavailable"
 WAITING_FOR_DB_CREDENTIALS = "WaitingForDBCredentials"
 CLUSTER_UNAVAILABLE = "TargetClusterUnavailable"
 WAITING_FOR_CREDENTIALS = "WaitingForCredentials"
 
-# DatabaseReady
+# Reasons for DatabaseReady
 PROVISIONED = "DatabaseProvisioned"
 CLUSTER_NOT_READY = "ClusterNotReady"
 NAME_INVALID = "DatabaseNameInvalid"
@@ -22,7 +22,7 @@ OPENBAO_ERROR = "OpenBaoError"
 WAITING_FOR_DATABASE = "WaitingForDatabase"
 REFRESH_OVERDUE = "CredentialRefreshOverdue"
 
-# DeliveryReady
+# Reasons for DeliveryReady
 DELIVERED = "Delivered"
 NOT_PUBLISHED = "DatabaseNotPublished"
 WAITING_FOR_CA = "WaitingForCABundle"

@@ -77,23 +77,25 @@ class SchemaClaim(Model):
 def decide_fate(ref: OrderRef, order: ObservedOrder, claim: SchemaClaim | None) -> SchemaDisposition:
     """Decides whether the schema of a deleted order is dropped, and by whom."""
     retains = MariaDBDatabaseSpec.model_validate(order.spec).effective_policy == RETAIN
-    was_served = bool(order.status.get("roleName"))  # without a role, the order has never had a credential
+    # An order without an OpenBao role has never received a credential for the schema.
+    was_served = bool(order.status.get("roleName"))
     if retains and was_served:
         return SchemaDisposition.KEPT
     if claim is None:
-        # An order that was served without a claim has been taken over from CobaltCore.
+        # A provisioned order without a claim was taken over from CobaltCore, so its schema has no ownership key.
         return SchemaDisposition.UNKEYED if was_served else SchemaDisposition.RELEASED
     if claim.holder != ref.workflow_id:
         return SchemaDisposition.RELEASED
 
-    # An earlier order of this name has made the claim, and this order has never used that schema.
+    # Detect a schema that belongs to an earlier order with the same name, and that this order has never used.
     is_earlier_orders = not was_served and claim.key != order.uid
     if is_earlier_orders and (retains or claim.retained):
         return SchemaDisposition.KEPT
     if not claim.key:
         return SchemaDisposition.UNKEYED
     if retains:
-        return SchemaDisposition.DROP_IF_EMPTY  # the order was never served, so Retain has no data to keep
+        # The order never received a credential, so its schema has no data to retain.
+        return SchemaDisposition.DROP_IF_EMPTY
     return SchemaDisposition.DROP
 
 
@@ -108,8 +110,8 @@ def decide_children(
     """Removes these children as `decide_removal` does, but sets a Database's `cleanupPolicy` before deleting it."""
     removing = decide_removal(children, marks, plane, seen)
     policies = [write for database in own_databases(marks, seen) for write in _set_policy(spec, database, fate)]
-    # A failed write stops the later ones, and the Database may be on a cluster that does not answer. So the children
-    # that fetch credentials are deleted before the policy is written.
+    # Delete the ExternalSecret and the generator first. The Database may be on an unreachable cluster, and a failed
+    # write skips all later writes.
     first_kinds = (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)
     before = [write for write in removing.writes if write.kind in first_kinds]
     after = [write for write in removing.writes if write.kind not in first_kinds]
@@ -138,7 +140,9 @@ def _set_policy(spec: MariaDBDatabaseSpec, database: Child, fate: SchemaDisposit
     if database.spec.get("cleanupPolicy") == wanted:
         return ()
     if database.deleting and wanted != manifests.SKIP:
-        return ()  # the schema may have been dropped already, and its name may belong to another schema by now
+        # Never switch a terminating Database to Delete: its schema may already be dropped, and the name may have been
+        # reused.
+        return ()
     return (patch(reference_to(database), {"spec": {"cleanupPolicy": wanted}}),)
 
 

@@ -50,7 +50,7 @@ def create_script(schema: str, key: str, keystone_namespace: str, *, is_new: boo
         exists = f"EXISTS(SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}')"
         before.append(fail_if_any(f"{users.select_logins(schema)} AND NOT {exists}"))
         before.append(users.free_name(schema))
-    # The last check finds a foreign schema that has appeared since the first.
+    # Check again after the CREATE, in case someone else created the schema after the first check.
     return statement_role(keystone_namespace, *before, create, check)
 
 
@@ -63,7 +63,7 @@ def drop_script(schema: str, key: str, keystone_namespace: str, *, with_data: bo
     if not with_data:
         checks.append(fail_if_any(_select_tables(schema)))
     # A scheduled event may have started since the revocation, and its transaction would block the DROP.
-    return statement_role(keystone_namespace, *checks, users.stop_events(schema), _drop(schema))
+    return statement_role(keystone_namespace, *checks, users.stop_events(schema), _drop_statement(schema))
 
 
 def check_not_foreign_script(schema: str, key: str, keystone_namespace: str) -> Role:
@@ -89,7 +89,7 @@ def drop_recreated_script(schema: str, keystone_namespace: str) -> Role:
     The operator recreates a manually dropped schema after some time, with `COLLATION` and without a comment.
     """
     check = fail_if_any(f"{_select_tables(schema)} UNION ALL {_select_if_made_by_hand(schema)}")
-    return statement_role(keystone_namespace, check, _drop(schema))
+    return statement_role(keystone_namespace, check, _drop_statement(schema))
 
 
 def check_recreated_script(schema: str, keystone_namespace: str) -> Role:
@@ -115,7 +115,7 @@ def _fail_if_foreign(schema: str, key: str) -> str:
     return fail_if_any(f"SELECT 1 FROM information_schema.SCHEMATA WHERE {of_others}")
 
 
-def _drop(schema: str) -> str:
+def _drop_statement(schema: str) -> str:
     """Returns the DROP. It waits only a second for a lock, because OpenBao issues no credential meanwhile.
 
     A prepared XA transaction holds only the locks of InnoDB, which has a time limit of its own.

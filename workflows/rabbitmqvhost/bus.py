@@ -41,7 +41,7 @@ def managed(plane: ControlPlane) -> GateFailure | None:
     return GateFailure(reason=reason, message=message, requeue_after=REFRESH_SECONDS)
 
 
-def _cluster(plane: ControlPlane) -> Iterator[Location]:
+def _broker_location(plane: ControlPlane) -> Iterator[Location]:
     if name := cluster_name(plane):
         yield "", plane.namespace, name
 
@@ -49,7 +49,7 @@ def _cluster(plane: ControlPlane) -> Iterator[Location]:
 PLANE_USE = PlaneRequirements(
     gates=(managed,),
     ignores=("region", "korc", "services", "infrastructure.database", "infrastructure.published_database_endpoint"),
-    follows={RABBITMQ_CLUSTER: _cluster},
+    follows={RABBITMQ_CLUSTER: _broker_location},
     nested={RABBITMQ_CLUSTER: cluster.followed_secrets},
 )
 

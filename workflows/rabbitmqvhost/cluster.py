@@ -36,12 +36,12 @@ def followed_secrets(spec: Spec) -> Iterator[str]:
 
 
 def admin_is_in_vault(spec: Spec) -> bool:
-    return bool(_vault(spec).get("defaultUserPath"))
+    return bool(_vault_backend(spec).get("defaultUserPath"))
 
 
 def admin_secret(status: Mapping[str, Any]) -> str:
     """Returns the name of the Secret with the administrator's login, or an empty string if the status has none."""
-    # With `secretBackend.externalSecret`, `defaultUser` names a Secret that is never created, so `binding` goes first.
+    # Prefer `binding`, because with `secretBackend.externalSecret`, `defaultUser` names a Secret that is never created.
     binding = status.get("binding") or {}
     if binding.get("name"):
         return str(binding["name"])
@@ -68,7 +68,7 @@ def _is_resolvable(host: str) -> bool:
     return Address.parse(str(Address(host=host, port=PLAIN_PORT))) == Address(host=host, port=PLAIN_PORT)
 
 
-def _vault(spec: Spec) -> Spec:
+def _vault_backend(spec: Spec) -> Spec:
     return (spec.get("secretBackend") or {}).get("vault") or {}
 
 
@@ -89,7 +89,7 @@ class BrokerCluster:
 
     @property
     def has_tls(self) -> bool:
-        from_vault = (_vault(self.cluster.spec).get("tls") or {}).get("pkiIssuerPath")
+        from_vault = (_vault_backend(self.cluster.spec).get("tls") or {}).get("pkiIssuerPath")
         return bool(self.certificate_secret or from_vault)
 
     @property
@@ -132,7 +132,7 @@ class BrokerCluster:
         """Returns the address of the listener with TLS."""
         # With a certificate from Vault, the administrator's Secret names the plain port, even if that is closed.
         port = TLS_PORT if self.service.port == PLAIN_PORT else self.service.port
-        return Address(host=self._certified_host, port=port)
+        return Address(host=self._host_in_certificate, port=port)
 
     @property
     def address(self) -> Address:
@@ -154,9 +154,10 @@ class BrokerCluster:
     @property
     def server_name(self) -> str:
         """Returns the host name against which the worker verifies the broker's certificate."""
-        if self.is_valid_for(self._certified_host):
-            return self._certified_host
-        return self.names[0].replace("*", "any")  # the certificate may name only the published host
+        if self.is_valid_for(self._host_in_certificate):
+            return self._host_in_certificate
+        # The certificate may cover only the published host, so verify it against its first name.
+        return self.names[0].replace("*", "any")
 
     def is_valid_for(self, host: str) -> bool:
         """True if the broker's certificate covers this host, or if its names are unknown."""
@@ -193,7 +194,7 @@ class BrokerCluster:
         return ready.last_transition_time or self.cluster.metadata.creation_timestamp
 
     @property
-    def _certified_host(self) -> str:
+    def _host_in_certificate(self) -> str:
         """Returns the Service's host as the certificate spells it, such as `mq.openstack.svc.cluster.local`."""
         host = self.service.host
         if self.is_valid_for(host) or not host.endswith(".svc"):

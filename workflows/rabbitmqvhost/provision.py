@@ -39,7 +39,8 @@ def decide(terms: UserTerms, status: CredentialStatus, seen: Observed, *, retain
     vhost = _check_vhost(terms, seen, retains=retains)
     if vhost is not None:
         is_foreign = vhost.reason in (reasons.ERROR, reasons.COLLISION)
-        # Otherwise the live user's login shows whether the vhost works, and older users still have to end.
+        # Stop only if the vhost is not ours or has no user yet. Otherwise, a test connection shows whether it works,
+        # and old users must still be removed.
         if is_foreign or not users.live:
             return _not_ready(vhost, vhost.writes, {})
     return _decide_users(users, vhost)
@@ -53,32 +54,36 @@ def _decide_users(users: UserGenerations, vhost: Obstacle | None) -> Decision:
     if wanted != users.live:
         successor = _check_successor(users, wanted, vhost)
         if successor is None:
-            # The switch waits until the new user's login works, so that clients never receive a password that fails.
+            # Switch only after the new user has connected successfully, so that clients never receive a password that
+            # fails.
             users = users.switched(wanted, users.seen.now).recovered()
-    live = _check_live(users, successor)
+    live = _check_current_user(users, successor)
 
     still_in_use = {number for number, old in users.old_users.items() if old.keep}
     kept = users.kept(wanted) | users.newer_than_backup | still_in_use
     removing = RemovalDecision()
-    # Without a working broker, the operator could release a child and leave its user in place.
+    # Delete users only while RabbitMQ is reachable. Otherwise, the topology operator could remove the User object and
+    # leave the user in the broker.
     if _check_broker(terms) is None:
         removing = removal.decide_users(terms.topology, kept, terms.answers, users.seen)
     if not removing.left:
         users = users.with_revocation_confirmed()
         removing = replace(removing, left=users.unclosed)
-    broken = repair.broken_older_users(users, kept) if live is None else []  # the live user is repaired first
+    # Repair older users only after the current user works.
+    broken = repair.broken_older_users(users, kept) if live is None else []
 
     writes = _next_writes(users, [vhost, successor, live], broken, removing)
     fields = {
         "vhost": terms.topology.vhost_name,
         **as_fields(users.reported()),
-        CONNECTED_USERS: _connected(users) or None,
+        CONNECTED_USERS: _connected_old_users(users) or None,
     }
     if live is not None:
         return _not_ready(live, writes, fields)
     if successor is not None and successor.reason in (reasons.ERROR, reasons.FAILED):
-        return _not_ready(successor, writes, fields)  # waiting would not help
-    verdict = _ready(users, successor, removing, is_repairing=bool(broken))
+        # The new user has failed permanently, so report that even though the current user still works.
+        return _not_ready(successor, writes, fields)
+    verdict = _ready_verdict(users, successor, removing, is_repairing=bool(broken))
     linger = removing.linger or _awaits_operator(successor)
     return Decision(verdict=verdict, writes=writes, fields=fields, linger=linger)
 
@@ -94,7 +99,7 @@ def _next_writes(
     for old in users.old_users.values():
         writes += old.writes
     writes += removing.writes
-    # Two checks may request the same write.
+    # Remove duplicates, because two checks can request the same write.
     return tuple({(request.act, request.key): request for request in writes}.values())
 
 
@@ -108,17 +113,19 @@ def _check_vhost(terms: UserTerms, seen: Observed, *, retains: bool) -> Obstacle
     topology = terms.topology
     broker = _check_broker(terms)
     if seen.of(topology.vhost()) is None:
-        # The operator would take over any vhost of this name, so the broker is asked first.
+        # Check RabbitMQ for an existing vhost first, because the topology operator would take over any vhost with this
+        # name.
         if broker is not None:
             return broker
         if collision := _check_foreign_vhost(terms):
             return collision
 
-    # CobaltCore writes the order's policy at once, so a Vhost from it may say delete.
+    # Set `retain` explicitly, because a Vhost that CobaltCore created may have the policy `delete`.
     wanted = topology.vhost(deletionPolicy="retain") if retains else topology.vhost()
     state = decide_child(wanted, topology.children.marks, seen, topology.new_vhost(terms.limits))
     if broker is not None and state.phase is Phase.WAITING and not state.writes:
-        return broker  # it explains why the operator does not get on
+        # Report the broker's outage, because it explains why the topology operator makes no progress.
+        return broker
     return _obstacle_of(state, reasons.WAITING_FOR_VHOST)
 
 
@@ -128,7 +135,8 @@ def _check_foreign_vhost(terms: UserTerms) -> Obstacle | None:
     if answers.tags is None or TAG in answers.tags or answers.permitted:
         return None
     name = terms.topology.vhost_name
-    tags = quote(",".join([*sorted(answers.tags), TAG]))  # the option replaces all tags
+    # Include the existing tags in the suggested command, because `--tags` replaces all of them.
+    tags = quote(",".join([*sorted(answers.tags), TAG]))
     message = (
         f"{terms.bus} already has a vhost {name!r} that was not created by an order, so it is left unchanged. Use a"
         " different order name, or ask the RabbitMQ administrator to assign the vhost to this order: `rabbitmqctl"
@@ -143,7 +151,8 @@ def _check_successor(users: UserGenerations, number: int, vhost: Obstacle | None
     if broker := _check_broker(users.terms):
         return broker
     if vhost is not None:
-        return replace(vhost, writes=())  # the user waits for the vhost, whose writes the caller already has
+        # The new user must wait for the vhost. Omit the vhost's writes, because the caller already has them.
+        return replace(vhost, writes=())
     if users.is_unusable(number):
         return Obstacle(
             reasons.WAITING_FOR_USER,
@@ -172,7 +181,8 @@ def _check_secret(users: UserGenerations, number: int) -> Obstacle | None:
     if users.has_secret(number):
         return None
     message = f"A new RabbitMQ user (generation {number}) is about to be created."
-    if live is not None:  # it has no password, and is immutable
+    if live is not None:
+        # The Secret has no password and is immutable, so it must be recreated.
         return Obstacle(reasons.WAITING_FOR_USER, message, (write(WriteOperation.DELETE, secret),))
     return Obstacle(
         reasons.WAITING_FOR_USER, message, (write(WriteOperation.CREATE, secret, log=_describe_loss(users)),)
@@ -190,7 +200,7 @@ def _describe_loss(users: UserGenerations) -> str:
     return ""
 
 
-def _check_live(users: UserGenerations, successor: Obstacle | None) -> Obstacle | None:
+def _check_current_user(users: UserGenerations, successor: Obstacle | None) -> Obstacle | None:
     """Returns what keeps clients from using the live generation, or None if it works."""
     if not users.live:
         return successor
@@ -203,7 +213,8 @@ def _check_live(users: UserGenerations, successor: Obstacle | None) -> Obstacle 
             cause.reason, f"The current RabbitMQ user (generation {users.live}) {loss}. {cause.message}".strip()
         )
 
-    # Only an edit of a child counts, not its status, because a restart of the broker turns that False.
+    # Check only whether the User and the Permission need a write. Ignore their status, which turns False whenever
+    # RabbitMQ restarts.
     topology = users.terms.topology
     for body in (topology.user(users.live), topology.permission(users.live)):
         state = decide_child(body, topology.children.marks, users.seen)
@@ -228,7 +239,7 @@ def _not_ready(obstacle: Obstacle, writes: tuple[Write, ...], fields: dict[str, 
     return Decision(verdict=obstacle.verdict, writes=writes, fields=fields, linger=_awaits_operator(obstacle))
 
 
-def _ready(
+def _ready_verdict(
     users: UserGenerations, successor: Obstacle | None, removing: RemovalDecision, *, is_repairing: bool
 ) -> Verdict:
     """Returns the True condition. Its message names the live user, and all work that is still under way."""
@@ -249,7 +260,7 @@ def _ready(
     if removing.left:
         sentences.append(f"Waiting for {'; '.join(removing.left)}.")
 
-    has_work = successor is not None or is_repairing or bool(removing.left) or _has_user_to_end(users)
+    has_work = successor is not None or is_repairing or bool(removing.left) or _has_user_to_remove(users)
     return Verdict(
         type=reasons.VHOST_READY,
         status=True,
@@ -269,7 +280,7 @@ def _describe_older_users(users: UserGenerations) -> list[str]:
             until = rfc3339(end)
         cut_off = ", and will then be deleted even if it is still connected" if users.previous < users.declared else ""
         sentences.append(f"User {users.id_of(users.previous)!r} stays valid until {until}{cut_off}.")
-    if connected := _connected(users):
+    if connected := _connected_old_users(users):
         sentences.append(
             "Clients have not reloaded the Secret, so these previous RabbitMQ users are kept:"
             f" {', '.join(connected)}. Restart the clients, or set spec.passwordGeneration to {users.live} to"
@@ -281,17 +292,17 @@ def _describe_older_users(users: UserGenerations) -> list[str]:
     return sentences
 
 
-def _has_user_to_end(users: UserGenerations) -> bool:
+def _has_user_to_remove(users: UserGenerations) -> bool:
     """True if an older user is no longer to be kept, so that a later reconciliation has to remove it."""
     if users.previous and not users.in_grace:
         return True
     if any(not old.keep for old in users.old_users.values()):
         return True
-    # A delivered user that got no grace period goes in the reconciliation after the next delivery.
+    # A delivered user without a grace period must be removed once its replacement has been delivered.
     return users.delivered not in (0, users.live, users.previous)
 
 
-def _connected(users: UserGenerations) -> list[str]:
+def _connected_old_users(users: UserGenerations) -> list[str]:
     """Returns the names of the old users that are kept because they had a connection after their grace period."""
     return [
         users.id_of(number)

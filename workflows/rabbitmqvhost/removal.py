@@ -62,10 +62,11 @@ def decide_users(topology: Topology, kept: Collection[int], answers: BrokerRepor
         state = state_of(stray)
         if stray.deleting or state.ready:
             leaving.append(stray)
-        else:  # the operator deletes a user only after it has declared it
+        else:
+            # Wait, because the topology operator deletes a RabbitMQ user only after it has reconciled the User object.
             left.append(f"{mention(reference_to(stray))} to be reconciled: {state.message}")
 
-    # A Permission and a password go last, when neither a User nor the broker has their user any more.
+    # Delete a Permission and a password Secret only after both their User object and the RabbitMQ user are gone.
     in_use = {*kept, *users, *strays, *answers.permitted}
     for kind, stem in ((BROKER_PERMISSION, PERMISSION), (SECRET, PASSWORD)):
         leaving += [child for number, child in children.generations(kind, stem, seen).items() if number not in in_use]
@@ -73,7 +74,8 @@ def decide_users(topology: Topology, kept: Collection[int], answers: BrokerRepor
         if number not in strays and number not in answers.permitted:
             leaving.append(secret)
 
-    # Children are selected by name, and a stray's Secret has the name of its User. So Secrets wait for the strays.
+    # Keep Secrets while temporary Users exist. Children are selected by name, and such a User has the same name as its
+    # Secret.
     declared = (USERS, PERMISSIONS) if strays else (USERS, PERMISSIONS, SECRETS)
     names = {child.metadata.name for child in leaving}
     removing = decide_removal(declared, children.marks, children.plane, seen, lambda name: name not in names)
@@ -125,30 +127,34 @@ def decide_vhost(
     """
     children = topology.children
     live = children.own(BROKER_VHOST, "vhost", seen)
-    broker = answers or BrokerReport()  # a broker that is gone has no vhost
+    # If the broker no longer exists, treat it as having no vhost.
+    broker = answers or BrokerReport()
     in_broker = broker.tags is not None
-    tagged = TAG in (broker.tags or ())  # the tag proves that an order has made the vhost
+    # The tag proves that an order created this vhost.
+    tagged = TAG in (broker.tags or ())
 
     if live is None:
-        # The child was deleted by hand, and the order's vhost has stayed. Only the operator can delete a vhost, and
-        # only when its child goes, so the child is created once more.
+        # The Vhost object was deleted manually, but the vhost is still in RabbitMQ. Recreate the object, because the
+        # topology operator deletes a vhost only when its object is deleted.
         if drop and served and tagged:
             return _recreate_to_delete(topology, seen)
         return RemovalDecision()
 
-    # The operator acts on the policy that the child has when it is deleted, so the policy is written first.
-    needs_tag = in_broker and not tagged  # CobaltCore gives its vhosts no tag
+    # Also tag a retained vhost that CobaltCore created, so that a later order can reuse it.
+    needs_tag = in_broker and not tagged
+    # Write the deletion policy before deleting the Vhost, because the topology operator reads it at deletion.
     change = _spec_to_drop(live) if drop else _spec_to_retain(live, needs_tag=needs_tag)
     if change:
         update = patch(reference_to(live), {"spec": change})
         return RemovalDecision(writes=(update,), left=("the vhost's deletion policy to be applied",))
 
-    # The deletion waits until the operator has processed the child. Otherwise the policy would have no effect.
+    # Wait until the topology operator has reconciled the Vhost. Otherwise, the deletion policy would have no effect.
     state = decide_child(topology.vhost(), children.marks, seen)
     if in_broker and not live.deleting and not _may_delete(live, state, drop=drop, tagged=tagged):
         return RemovalDecision(left=(f"{mention(topology.vhost())} to be reconciled: {state.message}",), linger=True)
 
-    # The broker refuses to delete a protected vhost, and the operator does not report that.
+    # Explain the wait, because RabbitMQ does not delete a protected vhost and the topology operator does not report
+    # that.
     if drop and live.deleting and broker.protected:
         protected = (
             f"vhost {topology.vhost_name!r} to be deleted: it is protected_from_deletion. Ask the RabbitMQ"
@@ -163,7 +169,8 @@ def _recreate_to_delete(topology: Topology, seen: Observed) -> RemovalDecision:
     """Creates the Vhost with the policy `delete`. The next decision deletes it, and the vhost with it."""
     name_is_taken = seen.of(topology.vhost()) is not None
     if name_is_taken or BROKER_VHOST in seen.unserved:
-        return RemovalDecision()  # a foreign object has the name, or the operator is gone. The vhost then has to stay
+        # Leave the vhost in RabbitMQ: the Vhost cannot be recreated, because its name is taken or its CRD is missing.
+        return RemovalDecision()
     left = f"vhost {topology.vhost_name!r} to be removed from the broker"
     return RemovalDecision(
         writes=(write(WriteOperation.CREATE, topology.new_vhost({}, "delete")),), left=(left,), linger=True
@@ -173,14 +180,18 @@ def _recreate_to_delete(topology: Topology, seen: Observed) -> RemovalDecision:
 def _may_delete(live: Child, state: ChildState, *, drop: bool, tagged: bool) -> bool:
     """True if the operator has done what has to precede the deletion of the Vhost."""
     if drop:
-        return bool(live.metadata.finalizers)  # without its finalizer, the operator would leave the vhost
-    return tagged or state.ready  # the tag must reach the broker, or the next order would report a collision
+        # Wait for the topology operator's finalizer. Without it, the vhost would stay in RabbitMQ.
+        return bool(live.metadata.finalizers)
+    # Wait until the tag has reached RabbitMQ. Otherwise, the next order with this name would report a collision.
+    return tagged or state.ready
 
 
 def _spec_to_drop(live: Child) -> dict[str, object]:
     """Returns the fields to change so that deleting the Vhost deletes the vhost."""
     if live.deleting or _policy_of(live) == "delete":
-        return {}  # a Vhost that is being deleted can only be changed to retain, which releases it
+        # Leave the policy unchanged. A terminating Vhost is only ever switched to `retain`, which unblocks its
+        # deletion.
+        return {}
     return {"deletionPolicy": "delete"}
 
 

@@ -168,7 +168,7 @@ def state_of(child: Child) -> ChildState:
         return ChildState(phase=Phase.WAITING, message=message, child=child)
     if ready.status == "True":
         return ChildState(phase=Phase.READY, child=child)
-    # The operator reports an outage and a refusal with the same reason, so its message has to tell them apart.
+    # The topology operator uses one reason for both outages and rejected requests, so tell them apart by the message.
     phase = Phase.FAILED if _REFUSAL.search(ready.message) else Phase.WAITING
     return ChildState(
         phase=phase, message=f"The topology operator failed to reconcile {named}: {ready.message}", child=child

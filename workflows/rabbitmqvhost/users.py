@@ -144,7 +144,9 @@ class UserGenerations(OverlappingRotation):
 
     def deserves_grace(self, number: int) -> bool:
         if number <= self.highest_restored and self.newer_than_backup:
-            return False  # a later user had replaced it, so it was valid again only because of the restore
+            # This user had already been replaced and is valid again only because of a restore, so it gets no grace
+            # period.
+            return False
         return super().deserves_grace(number)
 
     def recovered(self) -> Self:
@@ -154,7 +156,7 @@ class UserGenerations(OverlappingRotation):
         """
         users = super().recovered()
         if users.previous and not users.in_grace and users.delivered != users.previous:
-            return users._superseding(0, self.seen.now)
+            return users._with_previous_generation(0, self.seen.now)
         return users
 
     def with_revocation_confirmed(self) -> Self:
@@ -195,7 +197,8 @@ class UserGenerations(OverlappingRotation):
     def _is_taken(self, number: int) -> bool:
         """True if a new generation cannot have this number, because an earlier or a foreign user has its name."""
         if number in self.credentials:
-            return self.credentials[number].deleting  # otherwise this is the new generation itself
+            # An existing User is the new generation itself, so it blocks the number only while it is being deleted.
+            return self.credentials[number].deleting
         answers = self.terms.answers
         if number in answers.permitted or number in answers.others:
             return True
@@ -204,9 +207,11 @@ class UserGenerations(OverlappingRotation):
     def _decide_old_user(self, number: int) -> OldUser:
         permission = self.permissions.get(number)
         if permission is None or permission.deleting:
-            # Its clients cannot connect again. Their open connections last until the user is deleted.
+            # Without a Permission, clients cannot reconnect anyway. Delete the user, which closes their open
+            # connections.
             return OldUser(keep=False)
-        # Declaring a higher generation is how a person cuts off connected users, once that generation is live.
+        # Explicitly requesting a higher generation disconnects older users, once that generation is live and the grace
+        # period is over.
         is_cut_off_by_spec = number < self.declared <= self.live and not self.in_grace
         if is_cut_off_by_spec or number <= self.revoked:
             return OldUser(keep=False)
@@ -217,7 +222,8 @@ class UserGenerations(OverlappingRotation):
             writes = () if is_marked else (annotate(reference_to(permission), UNUSED_SINCE, ""),)
             return OldUser(keep=True, until=now + RECHECK, writes=writes)
 
-        # The list of connections proves nothing while a replica is down, or before its clients have reconnected.
+        # Keep the user while a replica is down or has just restarted, because the list of connections may be
+        # incomplete.
         all_ready_since = self.terms.bus.all_ready_since
         if self.terms.answers.error or all_ready_since is None:
             return OldUser(keep=True, until=now + RECHECK)
@@ -233,8 +239,11 @@ class UserGenerations(OverlappingRotation):
             pause = RECHECK
         else:
             key = _CHECKED
-            pause = min(RECHECK, self.terms.schedule.grace_period)  # a short grace period asks for a quick end
-            # A user that was replaced by hand, or has come out of a backup, may have leaked.
+            # Never wait longer than the grace period, because a short one means that old users should be deleted
+            # quickly.
+            pause = min(RECHECK, self.terms.schedule.grace_period)
+            # Skip the second check for a user that was rotated manually or restored from a backup, because its password
+            # may have leaked.
             if not pause or number < self.declared or number <= self.highest_restored:
                 return OldUser(keep=False)
 

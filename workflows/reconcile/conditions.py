@@ -81,7 +81,8 @@ def changes(
     decided = {verdict.type: verdict for verdict in verdicts}
     status_of = {type_: stored[type_].get("status") == "True" for type_ in types if type_ in stored}
     status_of |= {verdict.type: verdict.status for verdict in verdicts}
-    # `Ready` is derived from the sub-conditions, unless the kind decides it itself. A note overrides even that.
+    # Derive `Ready` from the other conditions, unless the kind has its own verdict for it. A `note` always makes it
+    # False.
     if note or READY not in decided:
         decided[READY] = ready(types, status_of, note, reason)
     updated = dict(stored)

@@ -40,7 +40,7 @@ class InheritedMetadata(Model):
     @classmethod
     def of(cls, metadata: Mapping[str, Any]) -> Self:
         """Selects the inheritable labels and annotations from an order's metadata."""
-        return cls(**{field: _limited(metadata.get(field) or {}) for field in _FIELDS})
+        return cls(**{field: _inheritable_within_limit(metadata.get(field) or {}) for field in _FIELDS})
 
     @property
     def digest(self) -> str:
@@ -75,7 +75,7 @@ def outdated(live: Meta, wanted: Body) -> bool:
 
 def is_own_key(key: str) -> bool:
     """True if only the operator or External Secrets can have set this key, because no order can pass it on."""
-    return _is_in(key, _OWN_DOMAINS)
+    return _is_in_domains(key, _OWN_DOMAINS)
 
 
 def _was_applied_by_us(live: Meta, field: str, key: str) -> bool:
@@ -87,9 +87,9 @@ def _was_applied_by_us(live: Meta, field: str, key: str) -> bool:
     return False
 
 
-def _limited(entries: Mapping[str, str]) -> dict[str, str]:
+def _inheritable_within_limit(entries: Mapping[str, str]) -> dict[str, str]:
     """Returns the inheritable entries. The largest are left out until the others are within the size limit."""
-    sizes = {key: len(f"{key}{value}".encode()) for key, value in entries.items() if _inheritable(key)}
+    sizes = {key: len(f"{key}{value}".encode()) for key, value in entries.items() if _is_inheritable(key)}
     total = sum(sizes.values())
     for key in sorted(sizes, key=lambda key: (sizes[key], key), reverse=True):
         if total <= _MOST_BYTES:
@@ -98,12 +98,13 @@ def _limited(entries: Mapping[str, str]) -> dict[str, str]:
     return {key: entries[key] for key in sizes}
 
 
-def _inheritable(key: str) -> bool:
+def _is_inheritable(key: str) -> bool:
     if _DESCRIPTIVE.fullmatch(key):
         return True
-    return not _is_in(key, _RESERVED_DOMAINS)
+    return not _is_in_domains(key, _RESERVED_DOMAINS)
 
 
-def _is_in(key: str, domains: tuple[str, ...]) -> bool:
-    domain = f".{key.rpartition('/')[0]}"  # the dot makes subdomains match
+def _is_in_domains(key: str, domains: tuple[str, ...]) -> bool:
+    # Prefix a dot, so that `endswith` matches both a domain and its subdomains.
+    domain = f".{key.rpartition('/')[0]}"
     return any(domain.endswith(f".{parent}") for parent in domains)

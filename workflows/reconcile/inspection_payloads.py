@@ -45,9 +45,11 @@ class InspectionState(Model):
     def needs_inspection(self, outcome: Outcome) -> bool:
         """True if the activity has to run after steps with this outcome."""
         if outcome.needs_inspection or self.id:
-            return True  # an earlier inspection has left a finding, or is not finished
+            # An earlier inspection has found drift that must be checked again, or is still in progress.
+            return True
         if not any(verdict.status for verdict in outcome.verdicts):
-            return False  # a False condition is inspected only if its step asks for that
+            # All conditions are False, and such conditions are inspected only if their step requests it.
+            return False
         return self.wanted or bool(self.failure)
 
     def dropped(self) -> Self:

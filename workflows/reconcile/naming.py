@@ -53,7 +53,8 @@ def order_named(kind: str, labels: Mapping[str, str], *, at_home: bool = False) 
     return OrderRef(kind=kind, cluster=cluster, namespace=namespace, name=name)
 
 
-@lru_cache(maxsize=1024)  # every decision asks for the same few names
+# Cache the results, because every decision normalizes the same few names.
+@lru_cache(maxsize=1024)
 def keystone_name_key(name: str) -> str:
     """The name as Keystone's identity tables compare it (`*_general_ci`): without case, accents and trailing spaces.
 

@@ -30,7 +30,7 @@ class OwnershipMarks:
         """True if the object is the order's child: it has all the order's labels, or the order as its controller."""
         if self.beside and (SECRET, meta.name) in self.also:
             return self.delivered(meta)
-        return _carries(meta, self.labels) or self.controls(meta) or self._orphaned(meta)
+        return _has_labels(meta, self.labels) or self.controls(meta) or self._is_orphaned(meta)
 
     def delivered(self, meta: Meta) -> bool:
         """True if the object with the delivered Secret's name belongs to the order.
@@ -39,14 +39,14 @@ class OwnershipMarks:
         """
         if self.controls(meta):
             return True
-        return bool(self.beside) and _carries(meta, self.beside) and not _controlled(meta)
+        return bool(self.beside) and _has_labels(meta, self.beside) and not _has_controller(meta)
 
-    def _orphaned(self, meta: Meta) -> bool:
+    def _is_orphaned(self, meta: Meta) -> bool:
         """True if the garbage collector has removed the order's reference and left the namespace as the only owner.
 
         Children from CobaltCore have no labels that could identify them then.
         """
-        if _controlled(meta) or any(key.startswith("c5c3.io/") for key in meta.labels):
+        if _has_controller(meta) or any(key.startswith("c5c3.io/") for key in meta.labels):
             return False
         return any(owner.get("kind") == "Namespace" for owner in meta.owner_references)
 
@@ -61,11 +61,11 @@ class OwnershipMarks:
         return self.own(meta) and (meta.name.startswith(self.prefix) or (kind, meta.name) in self.also)
 
 
-def _carries(meta: Meta, labels: Mapping[str, str]) -> bool:
+def _has_labels(meta: Meta, labels: Mapping[str, str]) -> bool:
     return labels.items() <= meta.labels.items()
 
 
-def _controlled(meta: Meta) -> bool:
+def _has_controller(meta: Meta) -> bool:
     return any(owner.get("controller") for owner in meta.owner_references)
 
 
@@ -116,7 +116,7 @@ def difference(live: Mapping[str, Any], wanted: Mapping[str, Any]) -> str:
     for key, value in wanted.items():
         if key not in live:
             return key
-        below = _differs(live[key], value)
+        below = _difference_path(live[key], value)
         if below is None:
             continue
         if key in _DURATIONS and _same_duration(live[key], value):
@@ -132,7 +132,7 @@ def _same_duration(have: Any, want: Any) -> bool:
     return seconds(want) is not None and seconds(have) == seconds(want)
 
 
-def _differs(have: Any, want: Any) -> str | None:
+def _difference_path(have: Any, want: Any) -> str | None:
     """Returns the relative path of the first difference: empty if the value itself differs, None if nothing does."""
     if isinstance(want, Mapping):
         if not isinstance(have, Mapping):
@@ -143,7 +143,7 @@ def _differs(have: Any, want: Any) -> str | None:
         if not isinstance(have, list | tuple) or len(have) != len(want):
             return ""
         for number, item in enumerate(want):
-            below = _differs(have[number], item)
+            below = _difference_path(have[number], item)
             if below is not None:
                 return f"[{number}]{below}"
         return None

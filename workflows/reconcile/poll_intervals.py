@@ -43,7 +43,8 @@ _LONGEST_REPEAT = 2 * 3600.0
 def first_interval(requested: float, *, watched: bool) -> float:
     """Returns the seconds until a wait's first poll. `watched` is True if only an event can end the wait."""
     if watched or requested >= FROZEN_SECONDS:
-        return max(requested, POLL_SECONDS)  # an event will end the wait, so the poll is only a safety net
+        # The watcher signals the order when the wait is over, so polling is only a fallback and can be slow.
+        return max(requested, POLL_SECONDS)
     return requested
 
 
@@ -63,7 +64,8 @@ def pause(failures: int, lasted: float, *, probed: bool) -> float:
     """
     seconds = doubled(FIRST_PAUSE, failures - 1, STEADY_PAUSE)
     if seconds < STEADY_PAUSE:
-        return seconds  # the first failures are retried quickly, whatever their cause
+        # Retry the first few failures quickly, whatever their cause.
+        return seconds
     return LONGEST_PAUSE if probed else error_interval(lasted)
 
 

@@ -21,7 +21,8 @@ _MOST_NAMED = 10
 def unknown_children(marks: OwnershipMarks, seen: Observed, could_make: Callable[[Child], bool]) -> list[Child]:
     """Returns the order's children for which `could_make` is False, sorted by name."""
     own = [child for child in seen.children.values() if marks.sweeps(child.kind, child.metadata)]
-    # A sweep keeps children by name, so an unknown object must not protect a known one of another kind.
+    # Children are kept by name alone. Skip an unknown object that shares its name with a known child, because it would
+    # keep that child from being deleted.
     known = {child.metadata.name for child in own if could_make(child)}
     unknown = [child for child in own if child.metadata.name not in known]
     return sorted(unknown, key=lambda child: (child.metadata.name, child.kind.kind))

@@ -69,11 +69,11 @@ def _check_name_is_free(order: OrderRef, probed: ManagedResource, seen: Observed
         return waiting
     probe = probed.live_probe(seen)
     if korc.read_probe(probe) is korc.ImportResult.RESOLVED:
-        return _collision(order, probed, probe, seen)
+        return _report_collision(order, probed, probe, seen)
     return None
 
 
-def _collision(order: OrderRef, probed: ManagedResource, probe: Child, seen: Observed) -> ChildState:
+def _report_collision(order: OrderRef, probed: ManagedResource, probe: Child, seen: Observed) -> ChildState:
     """Reports the resource that the probe has found. The claim on its name shows whether it is another order's.
 
     Such a resource is in use, so the usual advice for a collision does not apply. The probe is repeated as soon as that

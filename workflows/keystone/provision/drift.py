@@ -80,7 +80,8 @@ def _check_fields(probed: ManagedResource, child: Child, wanted: Body, seen: Obs
     if not field:
         return None
     if _predates_last_write(probe, child):
-        return _read_again(probed)  # the probe may have read the value before the order's own last write
+        # The probe may predate the order's last update, so read the resource again before reporting drift.
+        return _read_again(probed)
     return with_probe_refresh(probed, seen, _report_changed_field(probed, probe, field))
 
 
@@ -92,14 +93,17 @@ def _copy_to_child(probed: ManagedResource, child: Child, wanted: Body, seen: Ob
     probe = probed.live_probe(seen)
     change = adoption.changed_by_hand(child, probe)
     if "description" in probed.child["spec"]["resource"]:
-        change.pop("description", None)  # a description in the order takes precedence
+        # Do not copy the description from Keystone, because the order's spec sets its own.
+        change.pop("description", None)
 
     enabled = probe.status.resource.get("enabled") is True
     differs = enabled == adoption.declares_disabled(child)
     if differs and enabled and not korc.idle(child):
-        differs = False  # a person has disabled the child, and K-ORC has yet to send that
+        # The K-ORC object was disabled manually, and K-ORC has not applied that to Keystone yet. Do not undo the edit.
+        differs = False
     if differs and enabled and _predates_last_write(probe, child):
-        return _read_again(probed)  # K-ORC may have disabled the resource since
+        # Read the resource again, because K-ORC may have disabled it after the probe ran.
+        return _read_again(probed)
     if not differs and not change:
         return None
     if outdated := check_import_is_recent(probed, seen):
@@ -120,7 +124,8 @@ def _copy_to_child(probed: ManagedResource, child: Child, wanted: Body, seen: Ob
 def _drifted_field(child: Child, wanted: Body, probe: Child) -> str:
     """Returns the name of a manually changed field, such as `url`, or "". Its value matches neither manifest."""
     if not korc.up_to_date(child):
-        return ""  # Keystone may still have a value of an earlier spec
+        # K-ORC has not applied the current spec yet, so a different value in Keystone does not prove drift.
+        return ""
     for field in _COMPARED_FIELDS:
         own_values = (child.spec["resource"].get(field), wanted["spec"]["resource"].get(field))
         if field in probe.status.resource and probe.status.resource[field] not in own_values:

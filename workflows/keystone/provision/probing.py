@@ -131,7 +131,8 @@ def wait_for_probe(probed: ManagedResource, seen: Observed, wait: ProbeWait) -> 
         return ChildState(phase=wait.phase, message=message, child=probe, writes=writes)
 
     if not as_declared(probe, probed.probe):
-        # A probe with another filter does not show which resource K-ORC would adopt or delete now.
+        # Recreate a probe whose filter is outdated, because it does not show which resource K-ORC would adopt or delete
+        # now.
         message = f"The Keystone lookup of {named} is out of date and will be repeated."
         return ChildState(phase=wait.phase, message=message, writes=(probed.probe_deletion,))
 

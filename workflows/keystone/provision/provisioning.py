@@ -6,8 +6,8 @@ reports a collision before anything is created (`workflows.keystone.provision.cr
 A child outlives an order whose finalizer was removed. The next order of that name may ask for another resource, so a
 child is never edited into another identity: that would skip the probe and the claim.
 
-A change of an existing child's spec wakes K-ORC, and so does an unlatch. `_check_wake_up` precedes each such write.
-Like every check here, it returns the state to report if the write has to wait, and otherwise None.
+A change of an existing child's spec wakes K-ORC, and so does an unlatch. `_check_safe_to_wake_korc` precedes each such
+write. Like every check here, it returns the state to report if the write has to wait, and otherwise None.
 `workflows.keystone.provision.updates` has its checks for a child with an id.
 """
 
@@ -60,11 +60,11 @@ def decide_probed(order: OrderRef, probed: ManagedResource, seen: Observed) -> C
     state = (
         _check_refused_as_duplicate(probed, child, wanted, seen)
         or _update_if_outdated(probed, child, wanted, seen)
-        or _follow_retention(probed, child, wanted, seen)
+        or _apply_deletion_policy(probed, child, wanted, seen)
         or _retry_if_stopped(probed, child, wanted, seen)
         or updates.if_vanished(probed, child, wanted, seen)
         or updates.while_disabled(probed, child, wanted, seen)
-        or _as_reported(probed, child, wanted, seen)
+        or _state_from_korc_status(probed, child, wanted, seen)
     )
     return ids.with_id_recorded(state, child)
 
@@ -85,7 +85,8 @@ def _check_name_is_usable(probed: ManagedResource, child: Child | None) -> Child
         return ChildState(phase=Phase.REFUSED, message=f"The name of {probed.wording.named} {cause}. {remedy}")
 
     has_name_already = child is not None and bool(child.status.id) and not adoption.is_interim(child)
-    if name != name.strip() and not has_name_already:  # an order whose resource is in use keeps working
+    # Reject surrounding whitespace only for a new resource, so that an existing order keeps working.
+    if name != name.strip() and not has_name_already:
         cause = "has leading or trailing whitespace, which Keystone would remove or hide"
         return ChildState(phase=Phase.REFUSED, message=f"The name of {probed.wording.named} {cause}. {remedy}")
     return None
@@ -108,7 +109,7 @@ def _check_left_by_earlier_order(
         )
         return ChildState(phase=Phase.REFUSED, message=message)
     if adoption.begun_by_another(child, seen.uid):
-        # The child has no real name yet, so this order can reuse it. It still has to claim its own name.
+        # The child still has its temporary name, so this order can reuse it after claiming the real name.
         return creation.take_claim(order, probed, seen)
     return None
 
@@ -153,7 +154,7 @@ def _check_refused_as_duplicate(
     if not korc.conflicts(child) or not adoption.never_named(child):
         return None
     if probed.adopt and child.status.id:
-        # K-ORC adopts only for a child without an id.
+        # Recreate the child, because K-ORC adopts an existing resource only for an object that has no ID yet.
         message = f"{mention(probed.child)} is being recreated to adopt {probed.wording.named}."
         return ChildState(
             phase=Phase.WAITING, message=message, writes=(write(WriteOperation.DELETE, probed.child),), child=child
@@ -179,7 +180,8 @@ def _find_restored_project(probed: ManagedResource, child: Child, wanted: Body, 
     if not probe.status.id:
         return None
     is_foreign = adoption.order_tags(child).isdisjoint(probe.status.resource.get("tags") or ())
-    if is_foreign and korc.up_to_date(probe):  # K-ORC reports the id before the tags
+    # Trust a missing tag only when the probe's status is complete, because K-ORC reports the ID before the tags.
+    if is_foreign and korc.up_to_date(probe):
         return None
     return (
         drift.check_unchanged(probed, child, wanted, seen)
@@ -199,7 +201,8 @@ def _delete_if_name_is_taken(probed: ManagedResource, child: Child, seen: Observ
     if obstacle is None or obstacle.phase is not Phase.COLLISION:
         return obstacle
     if obstacle.writes:
-        return obstacle  # the probe is stale, and is repeated first
+        # The probe's result is stale, so repeat the probe before deleting the child.
+        return obstacle
     return replace(obstacle, writes=(write(WriteOperation.DELETE, probed.child),))
 
 
@@ -212,11 +215,12 @@ def _update_if_outdated(probed: ManagedResource, child: Child, wanted: Body, see
         return None
     update = drift.apply_manifest(probed, child, wanted)
     if includes(child.spec, wanted["spec"]):
-        return update  # only the metadata changes, which does not wake K-ORC
-    return _check_wake_up(probed, child, wanted, seen) or update
+        # Only the metadata changes. That does not make K-ORC update Keystone, so no safety check is needed.
+        return update
+    return _check_safe_to_wake_korc(probed, child, wanted, seen) or update
 
 
-def _follow_retention(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
+def _apply_deletion_policy(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Sets whether the resource outlives the child, once that is safe."""
     if probed.retain is None or probed.retain == adoption.is_kept(child):
         return None
@@ -224,15 +228,16 @@ def _follow_retention(probed: ManagedResource, child: Child, wanted: Body, seen:
     change = ChildState(
         phase=Phase.WAITING, message=message, writes=(on_delete(child, retain=probed.retain),), child=child
     )
-    return _check_wake_up(probed, child, wanted, seen) or change
+    return _check_safe_to_wake_korc(probed, child, wanted, seen) or change
 
 
 def _retry_if_stopped(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Makes K-ORC try again on a child on which it has stopped, once that is safe."""
     retry = _next_attempt(probed, child, seen)
-    if retry is None or not retry.writes:  # no writes means that the backoff has not passed yet
+    # A retry without writes is still waiting for its backoff, so it needs no safety check yet.
+    if retry is None or not retry.writes:
         return retry
-    return _check_wake_up(probed, child, wanted, seen) or retry
+    return _check_safe_to_wake_korc(probed, child, wanted, seen) or retry
 
 
 def _next_attempt(probed: ManagedResource, child: Child, seen: Observed) -> ChildState | None:
@@ -240,13 +245,15 @@ def _next_attempt(probed: ManagedResource, child: Child, seen: Observed) -> Chil
     if refreshing := overdue_refresh(child, seen):
         return refreshing
 
-    # A resource of the name has appeared between K-ORC's search and its request. Its next search adopts that one.
+    # A 409 means that the resource appeared between K-ORC's search and its create request. With `adopt`, a retry adopts
+    # that resource.
     can_adopt_duplicate = probed.adopt and korc.conflicts(child) and not child.status.id
     if korc.transport_latched(child) or can_adopt_duplicate:
         return retry_latched(child, seen)
 
     if not child.status.id and korc.idle(child) and korc.terminal_error(child) is None:
-        # The id was removed from the status, and an idle K-ORC would not search for it.
+        # The ID is missing from the status. Trigger a reconciliation, because K-ORC would not search for the resource
+        # again by itself.
         message = (
             f"{mention(probed.child)} has no Keystone ID in its status. K-ORC will search for the resource in"
             " Keystone again."
@@ -255,13 +262,13 @@ def _next_attempt(probed: ManagedResource, child: Child, seen: Observed) -> Chil
     return None
 
 
-def _as_reported(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState:
+def _state_from_korc_status(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState:
     """Returns the state that K-ORC reports, and wakes K-ORC if it is backing off after failed attempts."""
     reported = state_of(child, is_ready=_is_ready(probed, child, wanted))
     wake_up = waking.guarded_wake_up(child, seen)
     if reported.ready or not wake_up:
         return updates.without_probe(probed, seen, reported)
-    return _check_wake_up(probed, child, wanted, seen, failure=reported) or replace(reported, writes=wake_up)
+    return _check_safe_to_wake_korc(probed, child, wanted, seen, failure=reported) or replace(reported, writes=wake_up)
 
 
 def _is_ready(probed: ManagedResource, child: Child, wanted: Body) -> bool:
@@ -269,12 +276,13 @@ def _is_ready(probed: ManagedResource, child: Child, wanted: Body) -> bool:
         return False
     if not probed.any_generation:
         return korc.up_to_date(child)
-    # The rename from the interim name is the one update that has to be finished.
+    # Other updates may still be pending, but the child is not ready until its temporary name has been replaced in
+    # Keystone.
     name = wanted["spec"]["resource"].get("name")
     return korc.available(child) and child.status.resource.get("name", name) == name
 
 
-def _check_wake_up(
+def _check_safe_to_wake_korc(
     probed: ManagedResource, child: Child, wanted: Body, seen: Observed, failure: ChildState | None = None
 ) -> ChildState | None:
     """Checks that waking K-ORC neither adopts a foreign resource nor undoes an administrator's change.
@@ -283,33 +291,43 @@ def _check_wake_up(
 
     failure  K-ORC's error on the child, which the order keeps reporting while it waits for an import by id
     """
-    if not child.status.id:  # K-ORC will search by name, and adopt what it finds
+    if not child.status.id:
+        # Without an ID, K-ORC searches Keystone by name and adopts whatever it finds.
         return _check_search_by_name(probed, child, wanted, seen)
-    if adoption.awaits_real_name(child):  # the resource exists under its interim name
+    # Handle a resource that exists under its temporary name and is about to be renamed.
+    if adoption.awaits_real_name(child):
         if child.kind == KORC_SERVICE and not probed.adopt:
-            # Keystone rejects a second user of a name, but would accept a second service. So the name is probed.
+            # Check that the real name is still free, because Keystone allows duplicate service names, unlike user
+            # names.
             return _delete_if_name_is_taken(probed, child, seen)
         if korc.just_fetched(child, seen.now):
-            return None  # K-ORC has created it seconds ago, so nobody has had time to change or replace it
+            # Skip the drift check, because K-ORC created the resource only seconds ago.
+            return None
     return updates.check_before_write(probed, child, wanted, seen, failure)
 
 
 def _check_search_by_name(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
-    """Does the work of `_check_wake_up` for a child without an id, whose resource K-ORC will search for by name.
+    """Implements `_check_safe_to_wake_korc` for a child without an id, whose resource K-ORC will search for by name.
 
     Returns None if that search is harmless: the name is free, is the order's own, or the order may adopt its resource.
     """
     if probed.adopt:
-        return None  # the order accepts any resource of the name
+        # With `adopt`, the order accepts any resource that has this name.
+        return None
     if adoption.finds_only_own(child) or legacy.is_nameless(child):
-        return None  # K-ORC will search by the order's tag or interim name, which no foreign resource has
+        # K-ORC will search by the order's tag or temporary name, so it cannot match someone else's resource.
+        return None
     if not korc.idle(child):
-        return None  # K-ORC is already searching for that name, so waking it adds no risk
+        # K-ORC is already searching for this name, so triggering another attempt adds no risk.
+        return None
     if obstacle := probing.check_name(probed, child, seen):
-        return obstacle  # the probe has no result yet, or a foreign resource has the name
+        # Wait, because the probe has no result yet or has found someone else's resource.
+        return obstacle
 
     probe = probed.live_probe(seen)
     if not probe.status.id:
-        return None  # the name is free
-    # The resource is not foreign, so it is the order's own. K-ORC will find it and make it match the spec.
+        # No resource in Keystone has this name, so there is nothing that K-ORC could adopt.
+        return None
+    # The probe found the order's own resource. Check it for manual changes, because K-ORC will overwrite it with the
+    # spec.
     return drift.check_unchanged(probed, child, wanted, seen) or drift.check_import_is_recent(probed, seen)

@@ -46,7 +46,8 @@ def while_disabled(probed: ManagedResource, child: Child, wanted: Body, seen: Ob
     if not adoption.declares_disabled(child) or not child.status.id:
         return None
     if korc.terminal_error(child) is not None:
-        return None  # the error is reported instead
+        # Let the caller report K-ORC's terminal error instead of the disabled state.
+        return None
     if not korc.up_to_date(child):
         message = f"{probed.wording.subject} is disabled, and K-ORC is updating it: {korc.latest_message(child)}"
         return ChildState(phase=Phase.WAITING, message=message, child=child)
@@ -82,10 +83,10 @@ def if_vanished(probed: ManagedResource, child: Child, wanted: Body, seen: Obser
         return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
 
     probe = seen.of(probed.probe)
-    # Once the import has found the resource, K-ORC's 404 is disproved, and the obstacle is the real cause.
+    # If the probe has found the resource, K-ORC's 404 was wrong, so report what blocks the retry instead.
     if probe is not None and probe.status.id:
         return obstacle
-    # The order keeps reporting K-ORC's error until an import shows otherwise.
+    # Keep reporting K-ORC's 404 until a probe finds the resource.
     reported = state_of(child)
     return replace(reported, message=f"{reported.message}. {probed.wording.recreate}", writes=obstacle.writes)
 
@@ -100,7 +101,8 @@ def without_probe(probed: ManagedResource, seen: Observed, state: ChildState) ->
 
 def _with_probe_by_id(probed: ManagedResource, child: Child) -> ManagedResource:
     if not lookup.is_importable(child.status.id):
-        return probed  # K-ORC cannot import such an id, so the probe searches by name
+        # K-ORC can import by ID only if the ID is a UUID, so keep the probe that searches by name.
+        return probed
     spec = {**probed.probe["spec"], "import": {"id": child.status.id}}
     return replace(probed, probe={**probed.probe, "spec": spec})
 

@@ -75,15 +75,17 @@ class DriftCheck:
 
     def subjects(self, seen: Observed) -> list[Child]:
         """Returns the children whose resources an inspection checks in Keystone."""
-        return self._covered_by({verdict.type for verdict in self.request.verdicts if self._is_checked(verdict)}, seen)
+        return self._children_for_conditions(
+            {verdict.type for verdict in self.request.verdicts if self._is_checked(verdict)}, seen
+        )
 
     def _is_checked(self, verdict: Verdict) -> bool:
         return verdict.status or verdict.reason in self.inspection.inspector.despite
 
-    def _covered_by(self, types: Collection[str], seen: Observed) -> list[Child]:
+    def _children_for_conditions(self, types: Collection[str], seen: Observed) -> list[Child]:
         """Returns the children whose findings are reported on these condition types."""
         candidates = filter(self._is_subject, seen.children.values())
-        subjects = [child for child in candidates if self._type_of(child) in types]
+        subjects = [child for child in candidates if self._condition_type_of(child) in types]
         return sorted(subjects, key=lambda child: (KINDS.index(child.kind), child.metadata.name))
 
     def start_if_due(self, new_id: str, seen: Observed) -> InspectionState:
@@ -95,7 +97,8 @@ class DriftCheck:
         if self._is_paused or not self.subjects(seen):
             return state.dropped()
         if state.id:
-            return state  # it is open already
+            # An inspection is already in progress, so do not start another.
+            return state
         due_at = self._due_at(state, seen)
         if due_at is None or due_at > seen.now:
             return state
@@ -117,8 +120,11 @@ class DriftCheck:
         """Returns the writes that claim a name again, for each resource that has the declared name but no Lease."""
         if self.inspection.claims is None:
             return []
-        # Only a True condition shows that the children have the names in the spec.
-        as_declared = self._covered_by({verdict.type for verdict in self.request.verdicts if verdict.status}, seen)
+        # Restore claims only for children whose condition is True, because other children may not have the names in the
+        # spec.
+        as_declared = self._children_for_conditions(
+            {verdict.type for verdict in self.request.verdicts if verdict.status}, seen
+        )
         unchanged = {uid for uid, finding in reply.findings.items() if finding is None}
         confirmed = {child.kind for child in as_declared if child.metadata.uid in unchanged}
         held = {lease.metadata.labels.get(CLAIMS) for lease in seen.of_kind(kinds.LEASE)}
@@ -134,8 +140,9 @@ class DriftCheck:
 
     def _verdict(self, verdict: Verdict, state: InspectionState, seen: Observed) -> Verdict:
         """Returns one verdict of the steps, turned False if one of its children has a finding."""
-        own = self._covered_by({verdict.type}, seen)
-        if not own or verdict.reason in findings.REASONS:  # with such a reason, the step has read Keystone itself
+        own = self._children_for_conditions({verdict.type}, seen)
+        # Keep a verdict that already reports drift, because the step has then checked Keystone itself.
+        if not own or verdict.reason in findings.REASONS:
             return verdict
         recorded = [(child, finding) for child in own if (finding := record.finding_of(child))]
         worst = min((finding.reason for _, finding in recorded), key=findings.REASONS.index, default="")
@@ -147,7 +154,8 @@ class DriftCheck:
         due_at = self._due_at(state, seen)
         remarks = self._remarks(state, due_at)
         if not verdict.status:
-            # Other orders decide by the reason whether they can use the resource, and a renamed one still works.
+            # Replace the reason only for a missing or disabled resource. Dependent orders use the reason to decide
+            # whether they can proceed, and a renamed resource still works.
             reason = worst if worst in (findings.MISSING, findings.DISABLED) else verdict.reason
             sentences = [both, *remarks]
         elif recorded:
@@ -182,21 +190,22 @@ class DriftCheck:
             return None
         if state.id:
             return seen.now + _NEXT_LOOK
-        pause = self._pause(state, seen)
+        pause = self._inspection_interval(state, seen)
         if pause is None:
             return None
         return state.asked_at + pause if state.asked_at else seen.now
 
-    def _pause(self, state: InspectionState, seen: Observed) -> timedelta | None:
+    def _inspection_interval(self, state: InspectionState, seen: Observed) -> timedelta | None:
         """Returns the time between the last inspection and the next, or None if no further one is planned."""
         if state.wanted:
             return LEAST_PAUSE
         if state.refused:
-            return None  # another failed authentication attempt could lock the admin out
+            # Do not retry automatically, because another failed authentication attempt could lock the admin out.
+            return None
         asked_at = state.asked_at or seen.now
         pauses = []
         if state.failing_since is not None:
-            pauses.append(max(LEAST_PAUSE, _pause_after(asked_at - state.failing_since)))
+            pauses.append(max(LEAST_PAUSE, _backoff_after(asked_at - state.failing_since)))
         for child in self.subjects(seen):
             if record.is_in_doubt(child) and not state.failure:
                 pauses.append(LEAST_PAUSE)
@@ -204,12 +213,14 @@ class DriftCheck:
             if finding is None:
                 continue
             if finding.version != record.version_of(child) and not state.failure:
-                pauses.append(LEAST_PAUSE)  # K-ORC has written the resource since, which may have undone the change
+                # Check again soon, because K-ORC has updated the resource since the drift was found and may have
+                # reverted it.
+                pauses.append(LEAST_PAUSE)
             else:
-                pauses.append(max(_FIRST_REPEAT, _pause_after(asked_at - finding.since)))
+                pauses.append(max(_FIRST_REPEAT, _backoff_after(asked_at - finding.since)))
         return min(pauses, default=None)
 
-    def _type_of(self, child: Child) -> str:
+    def _condition_type_of(self, child: Child) -> str:
         return self.inspection.condition_of(child, self.children.marks.prefix)
 
     def _is_subject(self, child: Child) -> bool:
@@ -220,15 +231,18 @@ class DriftCheck:
         if not self.children.marks.sweeps(child.kind, meta):
             return False
         if not (child.status.id or korc.up_to_date(child) or record.has_finding(child)):
-            return False  # K-ORC has yet to create or find the resource
+            # There is nothing to inspect, because K-ORC has not created or found the resource yet.
+            return False
         if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
             return child.status.id == live_credential_id(self.request.inputs.order.status)
         if child.kind == kinds.KORC_DOMAIN:
-            # A namespace assignment identifies the domain of an existing project or a group by its name.
+            # Inspect a domain only for an existing project or a group, because the ControlPlane allows those by their
+            # domain's name.
             spec = self.request.inputs.order.spec
             return bool(spec.get("existing") or spec.get("group"))
         if child.kind == kinds.KORC_ENDPOINT:
-            return not adoption.is_kept(child)  # a detached child has left its endpoint to a successor
+            # Skip a detached Endpoint, because a newer child now manages its Keystone endpoint.
+            return not adoption.is_kept(child)
         return True
 
     @property
@@ -246,6 +260,6 @@ def closed(state: InspectionState, reply: InspectionProgress, now: datetime) -> 
     return state.model_copy(update=update)
 
 
-def _pause_after(lasted: timedelta) -> timedelta:
+def _backoff_after(lasted: timedelta) -> timedelta:
     """Returns the backoff for a problem that has lasted this long."""
     return timedelta(seconds=poll_intervals.repeat_interval(lasted.total_seconds()))

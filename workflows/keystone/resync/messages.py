@@ -45,7 +45,7 @@ def describe(
     for child, finding in findings:
         if not finding.missing:
             sentences.append(_describe_changed(child, finding, region))
-        elif not _went_with_another(child, gone, account_is_gone=account_is_gone):
+        elif not _was_deleted_with_parent(child, gone, account_is_gone=account_is_gone):
             sentences.append(_describe_missing(inputs, child, by_name, project_is_gone=project_is_gone))
     changed = {child.kind for child, finding in findings if finding.changed}
     if order.kind == kinds.KEYSTONE_PROJECT.kind and changed:
@@ -55,7 +55,7 @@ def describe(
     return " ".join(sentences)
 
 
-def _went_with_another(child: Child, gone: set[str], *, account_is_gone: bool) -> bool:
+def _was_deleted_with_parent(child: Child, gone: set[str], *, account_is_gone: bool) -> bool:
     """True if Keystone has deleted the resource together with its parent, such as an endpoint with its service.
 
     The same applies to the role assignments and credentials of a user or project. Only the parent is reported, because
@@ -64,7 +64,8 @@ def _went_with_another(child: Child, gone: set[str], *, account_is_gone: bool) -
     if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
         return account_is_gone
     if child.kind == kinds.KORC_USER:
-        return False  # a user outlasts its default project
+        # Keystone does not delete a user when its default project is deleted.
+        return False
     declared = korc.declared_resource(child)
     return any(value in gone for field, value in declared.items() if field.endswith("Ref"))
 
@@ -73,7 +74,7 @@ def _describe_missing(inputs: StepInput, child: Child, by_name: Mapping[str, Chi
     """Describes a resource that was deleted in Keystone, and how to get it back."""
     if child.kind == kinds.KORC_ROLE_ASSIGNMENT:
         return _describe_unassigned(child, by_name)
-    deleted = f"{_named(child)} was deleted in Keystone."
+    deleted = f"{_describe_resource(child)} was deleted in Keystone."
     if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
         return (
             f"{deleted} Keystone also deletes an application credential when one of its roles is deleted. Once the"
@@ -87,7 +88,7 @@ def _describe_missing(inputs: StepInput, child: Child, by_name: Mapping[str, Chi
             f" `{command_to_recreate(child)}`."
         )
     if child.kind == kinds.KORC_DOMAIN:
-        return f"{_named(child)} was renamed or deleted in Keystone."
+        return f"{_describe_resource(child)} was renamed or deleted in Keystone."
     if inputs.ref.kind == kinds.KEYSTONE_SERVICE.kind:
         spec = KeystoneServiceSpec.model_validate(inputs.order.spec)
         return f"{deleted} {recreate.resource(spec, child, project_is_gone=project_is_gone)}"
@@ -102,7 +103,7 @@ def _describe_unassigned(child: Child, by_name: Mapping[str, Child]) -> str:
     ids = child.status.resource
     declared = child.spec["resource"]
     role = by_name.get(declared["roleRef"])
-    role_name = _name(role) if role else ids.get("roleID")
+    role_name = _resource_name(role) if role else ids.get("roleID")
     actor = "group" if "groupRef" in declared else "user"
     options = f"--{actor} {ids.get(f'{actor}ID')} --project {ids.get('projectID')}"
     text = (
@@ -111,7 +112,8 @@ def _describe_unassigned(child: Child, by_name: Mapping[str, Child]) -> str:
     )
     if declared.get("projectRef") in by_name:
         return text
-    return f"{text} {_LOST_WITH}"  # user and project belong to other orders, so they were not inspected
+    # The user and the project belong to other orders and were not inspected, so add a hint that they may be gone.
+    return f"{text} {_LOST_WITH}"
 
 
 def _describe_changed(child: Child, finding: RecordedFinding, region: str) -> str:
@@ -126,21 +128,22 @@ def _describe_changed(child: Child, finding: RecordedFinding, region: str) -> st
         option = OPTIONS.get(field, field)
         changes.append(f"was renamed to {value!r}" if field == "name" else f"had its {option} changed to {value!r}")
         options.append(f"--{option}={quote(expected.get(field, ''))}")
-    command = f"openstack {_noun(child)} set {' '.join(options)} {child.status.id}"
+    command = f"openstack {_resource_noun(child)} set {' '.join(options)} {child.status.id}"
     return (
-        f"{_named(child)} {' and '.join(changes)} in Keystone. To undo that, ask an administrator to run `{command}`."
+        f"{_describe_resource(child)} {' and '.join(changes)} in Keystone."
+        f" To undo that, ask an administrator to run `{command}`."
     )
 
 
-def _named(child: Child) -> str:
-    return f"{_noun(child).capitalize()} {_name(child)!r} ({child.status.id})"
+def _describe_resource(child: Child) -> str:
+    return f"{_resource_noun(child).capitalize()} {_resource_name(child)!r} ({child.status.id})"
 
 
-def _noun(child: Child) -> str:
+def _resource_noun(child: Child) -> str:
     return _NOUNS.get(child.kind, child.kind.kind.lower())
 
 
-def _name(child: Child) -> str:
+def _resource_name(child: Child) -> str:
     if "import" in child.spec:
         return str(child.status.resource.get("name"))
     return str(child.spec["resource"].get("interface") or adoption.name_of(child))

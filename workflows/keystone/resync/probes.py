@@ -65,7 +65,8 @@ def discard(live: Child, seen: Observed, *, failing: bool = False) -> tuple[Writ
     """
     if not live.deleting:
         return (write(WriteOperation.DELETE, reference_to(live)),)
-    # K-ORC logs in before it releases a probe, and never removes a finalizer that a restore has set.
+    # The deletion can hang, because K-ORC must authenticate before it removes its finalizer, and never removes one that
+    # a restore has set.
     deleting_for = seen.now - (live.metadata.deletion_timestamp or seen.now)
     is_stuck = failing or korc.is_retrying(live) or deleting_for > korc.RESPONSE_TIME
     if is_stuck and live.metadata.finalizers:
@@ -92,31 +93,33 @@ def decide_reply(
         if probe.deleting or probe.metadata.annotations.get(_STAMP) != stamp
     ]
     if former:
-        # K-ORC does not repeat an import that has resolved, so an inspection cannot use the probes of another.
+        # Delete the probes of earlier inspections first, because K-ORC never refreshes an import that has resolved.
         return InspectionProgress(writes=discard_all(former, seen), linger=True)
-    before = _proof("before", stamp, children)
-    if unanswered := _until_proved(before, children, seen):
+    before = _proof_manifest("before", stamp, children)
+    if unanswered := _confirm_keystone_responds(before, children, seen):
         return unanswered
-    imports = [_import(child, stamp, children) for child in subjects]
+    imports = [_probe_manifest(child, stamp, children) for child in subjects]
     if unanswered := _until_reported(imports, children, seen):
         return unanswered
     probes = _live_objects(imports, seen)
     empty = [
         body for body, probe in zip(imports, probes, strict=True) if korc.read_probe(probe) is korc.ImportResult.ABSENT
     ]
-    if empty and (unproved := _until_gone(empty, before, _proof("after", stamp, children), children, seen)):
+    if empty and (
+        unproved := _confirm_missing(empty, before, _proof_manifest("after", stamp, children), children, seen)
+    ):
         return unproved
-    return _findings(subjects, probes, children.plane.region, seen)
+    return _collect_findings(subjects, probes, children.plane.region, seen)
 
 
-def _until_gone(
+def _confirm_missing(
     empty: Sequence[Body], before: Body, after: Body, children: Manifests, seen: Observed
 ) -> InspectionProgress | None:
     """Returns None once the resources of these empty probes are known to be gone.
 
     Unlike other lookups, this one is not repeated after a failure, because the whole inspection is.
     """
-    if unproved := _until_proved(after, children, seen):
+    if unproved := _confirm_keystone_responds(after, children, seen):
         return unproved
     (first,) = _live_objects([before], seen)
     match lookup.look_up(lookup.Lookup(probes=empty, proof=after, marks=children.marks, message=""), seen):
@@ -125,12 +128,13 @@ def _until_gone(
         case lookup.LookupPending(writes=writes) if writes and all(
             due.act is not WriteOperation.DELETE for due in writes
         ):
-            return InspectionProgress(writes=writes, linger=True)  # the ControlPlane's credential has changed
+            # The ControlPlane's credential has changed, so update the imports and keep waiting.
+            return InspectionProgress(writes=writes, linger=True)
         case _:
             return InspectionProgress(failure="The K-ORC lookups took too long to confirm that a resource is missing.")
 
 
-def _until_proved(proof: Body, children: Manifests, seen: Observed) -> InspectionProgress | None:
+def _confirm_keystone_responds(proof: Body, children: Manifests, seen: Observed) -> InspectionProgress | None:
     """Creates the proof and waits for it. Returns None once it has resolved, which shows that Keystone responds."""
     if unanswered := _until_reported([proof], children, seen):
         return unanswered
@@ -138,7 +142,8 @@ def _until_proved(proof: Body, children: Manifests, seen: Observed) -> Inspectio
     if live is not None and live.status.id:
         return None
     if "filter" in proof["spec"]["import"]:
-        # K-ORC hides the error of a search, such as a rejected credential, but reports the error of an import by id.
+        # Run an import by ID to learn why the search failed. K-ORC hides the errors of a search, such as a rejected
+        # credential.
         meta = {**proof["metadata"], "name": children.name(f"cause{SUFFIX}")}
         cause = lookup.importing({**proof, "metadata": meta}, children.plane.cred_ref, {"id": korc.NO_ID})
         if failed := _until_reported([cause], children, seen):
@@ -163,7 +168,7 @@ def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Observed)
             )
     pending = [probe for probe in probes if not _has_result(probe, seen)]
     for probe in pending:
-        # K-ORC would retry by itself, but a late result could hide an outage between the two proofs.
+        # Fail the inspection instead of waiting for K-ORC's retry, because a late result could hide a Keystone outage.
         has_failed = korc.is_retrying(probe) or korc.terminal_error(probe) is not None
         if has_failed or korc.age(probe, seen.now) > PATIENCE:
             return InspectionProgress(failure=korc.quoted(probe), refused=korc.login_refused(probe))
@@ -172,7 +177,8 @@ def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Observed)
 
 def _has_result(probe: Child, seen: Observed) -> bool:
     if probe.status.id and not korc.up_to_date(probe):
-        # K-ORC reports the id first, and the resource in a second request. If that is overdue, the id is the result.
+        # K-ORC writes the ID first and the rest of the status later. If the rest is overdue, accept the ID alone as the
+        # result.
         return not probe.status.conditions and korc.age(probe, seen.now) > korc.RESPONSE_TIME
     return korc.read_probe(probe) is not korc.ImportResult.PENDING
 
@@ -181,7 +187,9 @@ def _live_objects(bodies: Sequence[Body], seen: Observed) -> list[Child]:
     return [live for body in bodies if (live := seen.of(body))]
 
 
-def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, seen: Observed) -> InspectionProgress:
+def _collect_findings(
+    subjects: Sequence[Child], probes: Sequence[Child], region: str, seen: Observed
+) -> InspectionProgress:
     """Compares each child with the result of its import, and returns the findings."""
     findings: dict[str, RecordedFinding | None] = {}
     failure = ""
@@ -189,7 +197,9 @@ def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, s
         if korc.read_probe(probe) is korc.ImportResult.ABSENT:
             findings[child.metadata.uid] = record.missing(child, seen.now)
         elif korc.terminal_error(probe) is not None:
-            findings[child.metadata.uid] = None  # several matches, as for a Keystone role that is also inherited
+            # Several resources match, for example when a role is also inherited. The resource exists, so report no
+            # drift.
+            findings[child.metadata.uid] = None
         elif _is_inconclusive(child, probe):
             failure = f"K-ORC has not yet updated the {child.kind.kind.lower()} {child.status.id}: {korc.quoted(child)}"
         elif korc.up_to_date(probe) or not record.is_compared(child):
@@ -206,11 +216,13 @@ def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, s
 def _is_inconclusive(child: Child, probe: Child) -> bool:
     """True if Keystone may still have the child's previous values, so that a comparison proves nothing."""
     if child.kind == KORC_USER and korc.up_to_date(probe) and probe.status.resource.get("enabled") is not True:
-        return False  # a disabled user cannot log in, even if K-ORC is still trying to set its next password
+        # Always report a disabled user, because it cannot log in even if K-ORC is still trying to set its next
+        # password.
+        return False
     return record.is_compared(child) and not korc.up_to_date(child) and not record.has_finding(child)
 
 
-def _proof(name: str, stamp: str, children: Manifests) -> dict[str, Any]:
+def _proof_manifest(name: str, stamp: str, children: Manifests) -> dict[str, Any]:
     plane = children.plane
     body = lookup.proof_for(
         children.name(name + SUFFIX), lookup.proof_kind(plane), children.marks, plane, plane.cred_ref
@@ -219,23 +231,23 @@ def _proof(name: str, stamp: str, children: Manifests) -> dict[str, Any]:
     return body
 
 
-def _import(child: Child, stamp: str, children: Manifests) -> dict[str, Any]:
+def _probe_manifest(child: Child, stamp: str, children: Manifests) -> dict[str, Any]:
     body = lookup.helper(child.kind, child.metadata.name + SUFFIX, child.metadata.namespace, children.marks)
     body["metadata"]["annotations"] = {_STAMP: stamp}
-    return lookup.importing(body, children.plane.cred_ref, _identity(child))
+    return lookup.importing(body, children.plane.cred_ref, _import_spec(child))
 
 
-def _identity(child: Child) -> Body:
+def _import_spec(child: Child) -> Body:
     """Returns the `spec.import` that finds the child's resource."""
     declared = korc.declared_resource(child)
     if child.kind == KORC_ROLE_ASSIGNMENT:
         return {"filter": {name: value for name, value in declared.items() if name.endswith("Ref")}}
     if child.kind == KORC_APPLICATION_CREDENTIAL:
-        # K-ORC would search all users for an id.
+        # Look up the credential by user and name, because an import by ID would make K-ORC search all users.
         return {"filter": {"userRef": declared["userRef"], "name": adoption.name_of(child)}}
     if lookup.is_importable(child.status.id):
         return {"id": child.status.id}
-    # A resource with any other id is searched for by name.
+    # K-ORC cannot import by an ID that is not a UUID, so search by name.
     if "import" in child.spec:
         return dict(child.spec["import"])
     return {"filter": {name: declared[name] for name in adoption.BY_NAME[child.kind] if name in declared}}

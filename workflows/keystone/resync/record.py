@@ -100,7 +100,7 @@ def version_of(child: Child) -> str:
 
 
 def missing(child: Child, now: datetime) -> RecordedFinding:
-    return RecordedFinding(missing=True, version=version_of(child), since=_since(child, now))
+    return RecordedFinding(missing=True, version=version_of(child), since=_first_found_at(child, now))
 
 
 def is_compared(child: Child) -> bool:
@@ -114,11 +114,13 @@ def compare(child: Child, probe: Child, region: str, now: datetime) -> RecordedF
     `region` is the ControlPlane's.
     """
     if probe.status.id != child.status.id:
-        return missing(child, now)  # a search by name has found another resource
+        # The search by name found a resource with a different ID, so report the order's own resource as missing.
+        return missing(child, now)
     if not is_compared(child):
         return None
     actual = dict(probe.status.resource)
-    if region_of(probe) or region_of(child):  # otherwise this K-ORC reports no region
+    # Compare the region only if K-ORC reports one, which older versions do not.
+    if region_of(probe) or region_of(child):
         actual["region"] = region_of(probe)
     changed = {}
     for field, value in expected(child, region).items():
@@ -128,7 +130,9 @@ def compare(child: Child, probe: Child, region: str, now: datetime) -> RecordedF
     disabled = child.kind not in _ONLY_NAMED and actual.get("enabled") is not True
     if not changed and not disabled:
         return None
-    return RecordedFinding(disabled=disabled, changed=changed, version=version_of(child), since=_since(child, now))
+    return RecordedFinding(
+        disabled=disabled, changed=changed, version=version_of(child), since=_first_found_at(child, now)
+    )
 
 
 def _is_same(child: Child, actual: str, wanted: str) -> bool:
@@ -146,6 +150,6 @@ def expected(child: Child, region: str) -> dict[str, str]:
     return values
 
 
-def _since(child: Child, now: datetime) -> datetime:
+def _first_found_at(child: Child, now: datetime) -> datetime:
     earlier = finding_of(child)
     return earlier.since if earlier else now.replace(microsecond=0)

@@ -100,10 +100,12 @@ class CatalogManifests:
         if KORC_REGION in seen.unserved:
             if seen.of(regional) is None:
                 return self.endpoint(declared)
-            # A regional child outlasts a downgrade of K-ORC. A plain one beside it would adopt the same endpoint.
+            # Keep using the regional Endpoint after a K-ORC downgrade, because a second Endpoint object would adopt the
+            # same Keystone endpoint.
             return self._endpoint(declared, self.suffixes.regional)
         if seen.of(regional) is None and self.own(self.endpoint(declared), seen):
-            return self.endpoint(declared)  # it has yet to move
+            # The existing Endpoint without a region has not been replaced by a regional one yet.
+            return self.endpoint(declared)
         return regional
 
     def own(self, body: Body, seen: Observed) -> Child | None:
@@ -133,7 +135,8 @@ class CatalogManifests:
             regional = self.regional_endpoint(declared)
             bodies.append(regional)
             if seen.of(self.service) is not None and seen.of(regional) is None:
-                bodies.append(self.endpoint(declared))  # it may have yet to move
+                # Also read the Endpoint without a region, in case it has not been replaced by a regional one yet.
+                bodies.append(self.endpoint(declared))
         return bodies
 
     def probed(self, *, remedy: str, recreate: str) -> ManagedResource:
@@ -168,34 +171,36 @@ def decide_endpoints(
     check    a check of the caller that must be READY before an endpoint is created
     """
     live = entry.own(entry.service, seen)
-    # Clients find a service by its type, so it gets endpoints only after its name has proved free.
+    # Add endpoints only after the service has its real name without a collision, because clients find a service by its
+    # type and would start using them.
     if live is None or adoption.is_interim(live) or service.phase in (Phase.REFUSED, Phase.COLLISION):
         return []
 
     states = _region_states(entry, seen)
     may_create = service.ready and all(state.ready for state in states)
     if may_create and any(_is_new(entry, declared, seen) for declared in entry.endpoints):
-        unused = endpoints.decide_unused(_probed_first(entry, seen), entry.children, seen)
+        unused = endpoints.decide_unused(_endpoints_to_probe(entry, seen), entry.children, seen)
         obstacles = [state for state in (check, unused) if not state.ready]
         states += obstacles
         may_create = not obstacles
 
     for declared in entry.endpoints:
-        if may_create or not _is_new(entry, declared, seen):  # an existing endpoint is always kept up to date
-            states.append(_move(entry, declared, seen) or _current_state(entry, declared, seen))
-        if handover := _hand_over(entry, declared, seen):
+        # Always keep an existing endpoint up to date, even while new ones cannot be created.
+        if may_create or not _is_new(entry, declared, seen):
+            states.append(_move_to_region(entry, declared, seen) or _current_state(entry, declared, seen))
+        if handover := _detach_replaced_endpoint(entry, declared, seen):
             states.append(handover)
     return states
 
 
 def kept_endpoints(entry: CatalogManifests, seen: Observed) -> set[str]:
     """Returns the names of the Endpoint children and imports that are still needed. The caller deletes the others."""
-    names = endpoints.probes_of(_probed_first(entry, seen), entry.children)
+    names = endpoints.probes_of(_endpoints_to_probe(entry, seen), entry.children)
     for declared in entry.endpoints:
         current = entry.current(declared, seen)["metadata"]["name"]
         names |= {current, current + lookup.PROBE}
         plain = entry.own(entry.endpoint(declared), seen)
-        if plain is not None and not _is_replaced(plain, _successor(entry, declared, seen)):
+        if plain is not None and not _is_replaced(plain, _regional_replacement(entry, declared, seen)):
             names.add(plain.metadata.name)
     return names
 
@@ -220,7 +225,7 @@ def decide_condition(
         verdict = not_ready(type_, reasons[Phase.WAITING], f"Waiting for {'; '.join(swept.left)}.")
         return Decision(verdict=verdict, writes=writes, linger=swept.linger)
     count = "1 endpoint" if len(entry.endpoints) == 1 else f"{len(entry.endpoints)} endpoints"
-    where = "" if _plain_ids(entry, seen) else f" in region {entry.children.plane.region!r}"
+    where = "" if _regionless_endpoint_ids(entry, seen) else f" in region {entry.children.plane.region!r}"
     message = f"Service {entry.name!r} of type {entry.type!r} is in the catalog with {count}{where}."
     verdict = Verdict(type=type_, status=True, reason=reasons[Phase.READY], message=message)
     return Decision(verdict=verdict, writes=writes)
@@ -232,7 +237,7 @@ def describe_plain(entry: CatalogManifests, seen: Observed) -> str:
     The advice ends in commands to copy, so nothing may follow it in a message.
     """
     region = entry.children.plane.region
-    commands = "; ".join(endpoints.region_command(region, id_) for id_ in _plain_ids(entry, seen))
+    commands = "; ".join(endpoints.region_command(region, id_) for id_ in _regionless_endpoint_ids(entry, seen))
     if not commands:
         return ""
     return (
@@ -241,7 +246,7 @@ def describe_plain(entry: CatalogManifests, seen: Observed) -> str:
     )
 
 
-def _plain_ids(entry: CatalogManifests, seen: Observed) -> list[str]:
+def _regionless_endpoint_ids(entry: CatalogManifests, seen: Observed) -> list[str]:
     plain = (entry.own(entry.endpoint(declared), seen) for declared in entry.endpoints)
     return [live.status.id for live in plain if live is not None and live.status.id]
 
@@ -253,7 +258,9 @@ def _region_states(entry: CatalogManifests, seen: Observed) -> list[ChildState]:
     live = entry.own(entry.region, seen)
     is_needed = any(_is_new(entry, declared, seen) for declared in entry.endpoints)
     if live is not None and live.deleting and not is_needed:
-        return []  # K-ORC holds the import as long as its endpoints exist, and these work without it
+        # Ignore a terminating Region import. K-ORC blocks its deletion while Endpoints refer to it, and they keep
+        # working meanwhile.
+        return []
     return [decide_import(entry.region, entry.children.marks, seen)]
 
 
@@ -263,37 +270,38 @@ def _current_state(entry: CatalogManifests, declared: Endpoint, seen: Observed) 
 
 def _is_new(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> bool:
     """True if the next write for this endpoint would make K-ORC create one in Keystone, or adopt an existing one."""
-    if _plain_child_to_move(entry, declared, seen) is not None:
+    if _regionless_child_to_move(entry, declared, seen) is not None:
         return True
     return endpoints.could_adopt(entry.current(declared, seen), seen)
 
 
-def _probed_first(entry: CatalogManifests, seen: Observed) -> list[Body]:
+def _endpoints_to_probe(entry: CatalogManifests, seen: Observed) -> list[Body]:
     """Returns the manifests of the endpoints that may be written only after a probe has found no foreign match."""
     bodies: list[Body] = []
     for declared in entry.endpoints:
         current = entry.current(declared, seen)
-        if not entry.adopt and _plain_child_to_move(entry, declared, seen):
-            # An administrator may have created the regional endpoint by hand.
+        if not entry.adopt and _regionless_child_to_move(entry, declared, seen):
+            # Probe for the regional endpoint first, because an administrator may have created it manually.
             bodies.append(entry.regional_endpoint(declared))
         elif entry.probes_new and endpoints.could_adopt(current, seen):
             bodies.append(current)
     return bodies
 
 
-def _plain_child_to_move(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> Child | None:
+def _regionless_child_to_move(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> Child | None:
     """Returns the endpoint's plain child if it is time to create the regional one, and otherwise None."""
     if KORC_REGION in seen.unserved or seen.of(entry.regional_endpoint(declared)) is not None:
         return None
     plain = entry.own(entry.endpoint(declared), seen)
     if plain is None or not _current_state(entry, declared, seen).ready:
-        return None  # a disabled endpoint does not move either
+        # Move an endpoint to the region only while it is ready, which excludes a disabled endpoint.
+        return None
     return plain
 
 
-def _move(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> ChildState | None:
+def _move_to_region(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> ChildState | None:
     """Begins to replace the endpoint's plain child by creating the regional one. Returns None if that is not due."""
-    plain = _plain_child_to_move(entry, declared, seen)
+    plain = _regionless_child_to_move(entry, declared, seen)
     if plain is None:
         return None
     if obstacle := endpoints.check_in_place(entry.endpoint(declared), plain, entry.children, seen):
@@ -301,7 +309,7 @@ def _move(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> ChildS
     return decide_child(entry.regional_endpoint(declared), entry.children.marks, seen)
 
 
-def _successor(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> Child | None:
+def _regional_replacement(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> Child | None:
     """Returns the regional child once it has its endpoint in Keystone, and None before that."""
     live = entry.own(entry.regional_endpoint(declared), seen)
     if live is None or live.deleting:
@@ -325,15 +333,16 @@ def _is_replaced(plain: Child, successor: Child | None) -> bool:
     return has_other_endpoint or adoption.is_kept(plain)
 
 
-def _hand_over(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> ChildState | None:
+def _detach_replaced_endpoint(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> ChildState | None:
     """Detaches a plain child whose deletion could remove the regional child's endpoint, or returns None."""
     plain = entry.own(entry.endpoint(declared), seen)
-    successor = _successor(entry, declared, seen)
+    successor = _regional_replacement(entry, declared, seen)
     if plain is None or successor is None or _is_replaced(plain, successor):
         return None
     message = (
         f"{mention(entry.endpoint(declared))} is being replaced by {successor.metadata.name}. The endpoint stays in"
         " Keystone."
     )
-    # Without its login, the child cannot write an outdated URL or `enabled` when the patch wakes K-ORC.
+    # Remove the child's credential in the same patch, so that K-ORC cannot write an outdated URL or `enabled` value to
+    # Keystone.
     return ChildState(phase=Phase.WAITING, message=message, writes=(detach_without_login(plain, log=message),))

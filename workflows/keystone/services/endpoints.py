@@ -29,16 +29,17 @@ from workflows.reconcile.ownership import includes
 def decide_endpoint(wanted: Body, children: Manifests, seen: Observed, joins: Mapping[str, Body]) -> ChildState:
     """Returns the endpoint's state and next writes. `decide_child` describes `joins`."""
     live = seen.of(wanted)
-    probed = _probed(wanted, children)
+    probed = _managed_endpoint(wanted, children)
     if live is None or not live.status.id or foreign_or_deleting(live, children.marks):
-        # There is no endpoint of the order whose writes would need a guard.
+        # The order has no active endpoint in Keystone, so there is no drift to check for before writing.
         return updates.without_probe(probed, seen, decide_child(wanted, children.marks, seen, joins))
 
     if adoption.declares_disabled(live):
-        wanted = with_enabled(wanted, enabled=False)  # an order never enables what an administrator has disabled
+        # Keep the endpoint disabled, because an order must never enable what an administrator has disabled.
+        wanted = with_enabled(wanted, enabled=False)
     state = decide_child(wanted, children.marks, seen, joins)
     if any(due.act is WriteOperation.WAKE for due in state.writes):
-        # A wake-up retries after an error, so that error stays in the condition while the import checks the endpoint.
+        # This write retries after a K-ORC error. Keep reporting that error while the endpoint is checked for drift.
         return updates.check_before_write(probed, live, wanted, seen, failure=state) or state
     if any(_makes_korc_write(due, live) for due in state.writes):
         return updates.check_before_write(probed, live, wanted, seen) or state
@@ -47,7 +48,7 @@ def decide_endpoint(wanted: Body, children: Manifests, seen: Observed, joins: Ma
     state = (
         updates.if_vanished(probed, live, wanted, seen)
         or updates.while_disabled(probed, live, wanted, seen)
-        or _if_reported_elsewhere(live, wanted, children, seen)
+        or _check_reported_region(live, wanted, children, seen)
         or updates.without_probe(probed, seen, state)
     )
     return ids.with_id_recorded(state, live)
@@ -58,7 +59,7 @@ def check_in_place(wanted: Body, live: Child, children: Manifests, seen: Observe
 
     Otherwise it returns the wait for that import, or the change: another URL, interface, region or `enabled`.
     """
-    probed = _probed(wanted, children)
+    probed = _managed_endpoint(wanted, children)
     return _check_region(probed, live, children, seen) or updates.check_before_write(probed, live, wanted, seen)
 
 
@@ -67,7 +68,7 @@ def _check_region(probed: ManagedResource, live: Child, children: Manifests, see
     probe = seen.of(probed.probe)
     if probe is None or foreign_or_deleting(probe, children.marks):
         return None
-    if probe.status.id != live.status.id or not _is_elsewhere(probe, children):
+    if probe.status.id != live.status.id or not _is_in_other_region(probe, children):
         return None
     message = (
         f"{probed.wording.subject} ({live.status.id}) is in region {region_of(probe)!r} and will not be moved"
@@ -107,8 +108,8 @@ def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Observed) -
         return ChildState(phase=Phase.READY)
     own_ids = {child.status.id for child in managed_endpoints(children, seen) if child.status.id}
     foreign = Lookup(
-        probes=[_import(endpoint, lookup.BY_FILTER, children) for endpoint in wanted],
-        proof=_proof(children),
+        probes=[_probe_manifest(endpoint, lookup.BY_FILTER, children) for endpoint in wanted],
+        proof=_proof_manifest(children),
         marks=children.marks,
         message="Checking whether the service already has an endpoint with the requested interface and URL",
         is_empty=lambda probe: korc.pending_external(probe) or probe.status.id in own_ids,
@@ -117,7 +118,7 @@ def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Observed) -
         case LookupPending() as asking:
             return asking.state(Phase.PROBING)
         case ResourceFound(probe):
-            return _collision(probe, seen)
+            return _report_collision(probe, seen)
         case ResourceGone():
             return ChildState(phase=Phase.READY)
 
@@ -127,7 +128,7 @@ def probes_of(wanted: Sequence[Body], children: Manifests) -> set[str]:
     if not wanted:
         return set()
     names = {endpoint["metadata"]["name"] + lookup.BY_FILTER for endpoint in wanted}
-    return names | {_proof(children)["metadata"]["name"]}
+    return names | {_proof_manifest(children)["metadata"]["name"]}
 
 
 def managed_endpoints(children: Manifests, seen: Observed) -> list[Child]:
@@ -136,16 +137,16 @@ def managed_endpoints(children: Manifests, seen: Observed) -> list[Child]:
     return [child for child in endpoints if children.marks.own(child.metadata) and "resource" in child.spec]
 
 
-def _is_elsewhere(endpoint: Child, children: Manifests) -> bool:
+def _is_in_other_region(endpoint: Child, children: Manifests) -> bool:
     return region_of(endpoint) not in ("", children.plane.region)
 
 
-def _if_reported_elsewhere(live: Child, wanted: Body, children: Manifests, seen: Observed) -> ChildState | None:
+def _check_reported_region(live: Child, wanted: Body, children: Manifests, seen: Observed) -> ChildState | None:
     """Handles an endpoint whose status has a region other than the plane's. Returns None for any other endpoint.
 
     An import checks where it is now. Once it is back in the plane's region, K-ORC is woken to update the status.
     """
-    if not korc.up_to_date(live) or not _is_elsewhere(live, children):
+    if not korc.up_to_date(live) or not _is_in_other_region(live, children):
         return None
     if obstacle := check_in_place(wanted, live, children, seen):
         return obstacle
@@ -160,7 +161,7 @@ def _makes_korc_write(due: Write, live: Child) -> bool:
     return due.act is WriteOperation.UNLATCH
 
 
-def _import(endpoint: Body, suffix: str, children: Manifests) -> Body:
+def _probe_manifest(endpoint: Body, suffix: str, children: Manifests) -> Body:
     resource = endpoint["spec"]["resource"]
     filter_ = {field: resource[field] for field in (*adoption.ENDPOINT_FIELDS, "regionRef") if field in resource}
     name = endpoint["metadata"]["name"] + suffix
@@ -168,22 +169,22 @@ def _import(endpoint: Body, suffix: str, children: Manifests) -> Body:
     return lookup.importing(body, children.plane.cred_ref, {"filter": filter_})
 
 
-def _proof(children: Manifests) -> Body:
+def _proof_manifest(children: Manifests) -> Body:
     name = children.name(f"endpoints{lookup.PROOF_AFTER}")
     return lookup.proof_for(name, KORC_ENDPOINT, children.marks, children.plane, children.plane.cred_ref)
 
 
-def _probed(wanted: Body, children: Manifests) -> ManagedResource:
+def _managed_endpoint(wanted: Body, children: Manifests) -> ManagedResource:
     wording = MessageParts(
         named=f"the {wanted['spec']['resource']['interface']} endpoint",
         where="the catalog",
         recreate="Remove the endpoint from the order, wait until the order is Ready, and add the endpoint again.",
     )
-    probe = _import(wanted, lookup.PROBE, children)
+    probe = _probe_manifest(wanted, lookup.PROBE, children)
     return ManagedResource(child=wanted, probe=probe, claim="", marks=children.marks, wording=wording)
 
 
-def _collision(probe: Child, seen: Observed) -> ChildState:
+def _report_collision(probe: Child, seen: Observed) -> ChildState:
     resource = korc.import_filter(probe)
     which = f" ({probe.status.id})" if probe.status.id else ""
     message = (

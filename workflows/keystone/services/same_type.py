@@ -24,7 +24,8 @@ def other_services(services: Iterable[Child], types: Collection[str], own_id: st
     by_id: dict[str, Child] = {}
     for child in sorted(services, key=_age_and_name):
         if child.status.id != own_id and _is_in_catalog(child) and _field(child, "type") in types:
-            by_id.setdefault(child.status.id, child)  # several objects may import one service
+            # Deduplicate by Keystone ID, because several K-ORC objects can import the same service.
+            by_id.setdefault(child.status.id, child)
     return list(by_id.values())[:_MOST]
 
 
@@ -44,10 +45,13 @@ def _is_in_catalog(child: Child) -> bool:
     if not child.status.id or child.deleting or korc.vanished(child):
         return False
     if child.metadata.name.endswith(PROBE):
-        return False  # a probe is never refreshed, and is gone within seconds
+        # Ignore probes, because they are never refreshed and are deleted within seconds.
+        return False
     if "-allowed-service-v" in child.metadata.name and korc.import_filter(child):
-        return False  # the import for a credential's access rule is not refreshed either, and outlasts its service
-    return not _field(child, "name").startswith(adoption.INTERIM)  # it gets endpoints only under its real name
+        # Ignore the imports for access rules, because they are never refreshed and may refer to a deleted service.
+        return False
+    # Ignore a service that still has its temporary name, because it has no endpoints yet.
+    return not _field(child, "name").startswith(adoption.INTERIM)
 
 
 def _field(child: Child, name: str) -> str:

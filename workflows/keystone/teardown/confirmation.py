@@ -66,23 +66,25 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Observed) -> 
     adopter = revocation.child(ADOPTER)
     live_adopter = seen.of(adopter)
     if live_adopter is not None and not live_adopter.deleting and (switch := switch_login(live_adopter, login)):
-        return asking(message, live_adopter, *switch).state()  # the plane's login has changed
+        # The ControlPlane's credential has changed, so update the adopting object first.
+        return asking(message, live_adopter, *switch).state()
 
     match look_up(wanted, seen):
         case ResourceFound(live) if not korc.available(live):
-            # Several resources match, or K-ORC has reported only the id so far.
+            # The probe has no usable result, because several resources match or K-ORC has reported only the ID so far.
             repeat = (write(WriteOperation.DELETE, probe),) if is_given_up(live, seen.now) else ()
             return asking(message, live, *repeat).state()
         case ResourceFound() if live_adopter is None:
-            # K-ORC has released the child and left its resource. Only a managed child can delete it, so one adopts it.
-            adopting = _adopting(adopter, probe["spec"]["import"]["filter"], login)
+            # The child is gone, but its resource is still in Keystone. Adopt the resource with a temporary object,
+            # whose deletion will remove it.
+            adopting = _adopter_manifest(adopter, probe["spec"]["import"]["filter"], login)
             return LookupPending(message, (write(WriteOperation.CREATE, adopting),)).state()
         case ResourceFound():
-            return LookupPending(
-                message, (write(WriteOperation.DELETE, probe),)
-            ).state()  # it is repeated once the adopter is gone
+            # Delete the probe, so that the lookup is repeated after the adopting object is gone.
+            return LookupPending(message, (write(WriteOperation.DELETE, probe),)).state()
         case _ if live_adopter is not None:
-            # K-ORC deletes the resource with the adopter only if it has reported on the adopter before.
+            # Delete the adopting object only after K-ORC has reconciled it. Otherwise, the resource would stay in
+            # Keystone.
             is_due = live_adopter.status.conditions and not live_adopter.deleting
             deletion = (write(WriteOperation.DELETE, adopter),) if is_due else ()
             return asking(message, live_adopter, *deletion).state()
@@ -98,7 +100,8 @@ def _lookup_of(revocation: Revocation, plane: ControlPlane, seen: Observed) -> L
     filter_ = revocation.filter
     probes = []
     if project := _project_import(revocation, login, seen):
-        # It is repeated with the other probe, because a gateway's 404 reads like a deleted project.
+        # Repeat the project's import together with the main probe, because a gateway's 404 looks like a deleted
+        # project.
         probes.append(project)
         filter_["projectRef"] = project["metadata"]["name"]
     for field, substitute in substitutes(revocation, login, seen).items():
@@ -131,11 +134,12 @@ def _project_import(revocation: Revocation, login: Body, seen: Observed) -> dict
     body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
     ordered = reference(KORC_PROJECT, namespace, name)
     if not seen.has_read(ordered):
-        return None  # the revocation has only just begun, and the next pass reads the object
+        # The revocation has just started, so the Project has not been read yet. The next attempt reads it.
+        return None
     project = seen.of(ordered)
     id_ = revocation.probe.metadata.annotations.get(ON_PROJECT) or imported_id(project)
     if project is not None and not project.deleting and not _will_not_resolve(project):
-        # A later order of the same name may have another project.
+        # Compare the IDs, because a recreated order with the same name may have a different Keystone project.
         is_same = not id_ or project.status.id in ("", id_)
         if is_same and seen.of(body) is None:
             return None
@@ -157,7 +161,7 @@ def substitutes(revocation: Revocation, login: Body, seen: Observed) -> dict[str
         is_gone = seen.has_read(own) and seen.of(own) is None
         body = helper(kind, revocation.name + suffix, meta.namespace, revocation.marks)
         body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
-        # A substitute stays in use, because a new import of the same name may find another resource.
+        # Keep using an existing import by ID, because a recreated import by name could find a different resource.
         if is_gone or seen.of(body) is not None:
             imports[field] = importing(body, login, {"id": id_})
     return imports
@@ -175,7 +179,9 @@ def _found_nothing(probe: Child, seen: Observed, *, knows_project: bool) -> bool
     message = korc.latest_message(probe)
     awaits_import_by_id = f"{PROBE} to be created" in message or (knows_project and "Project/" in message)
     if message.endswith(" to be created") and not awaits_import_by_id:
-        return True  # K-ORC waits for an object that the probe refers to, and which does not exist
+        # K-ORC is waiting for a role, user, group or project whose object no longer exists, so treat the access as
+        # revoked.
+        return True
     joined = map(seen.of, joined_by(korc.import_filter(probe), probe.metadata.namespace))
     return any(live is not None and cannot_resolve(live, seen) for live in joined)
 
@@ -198,9 +204,10 @@ def _lacks_domain(child: Child, seen: Observed) -> bool:
     return domain is None or _will_not_resolve(domain)
 
 
-def _adopting(body: Body, filter_: Body, login: Body) -> dict[str, Any]:
+def _adopter_manifest(body: Body, filter_: Body, login: Body) -> dict[str, Any]:
     """Returns the manifest of a managed child that adopts the revoked resource."""
     resource = dict(filter_)
     if body["kind"] == KORC_APPLICATION_CREDENTIAL:
-        resource["secretRef"] = "c5c3-never-created"  # without this Secret, K-ORC cannot create a new credential
+        # Refer to a Secret that never exists, so that K-ORC can adopt the credential but cannot create a new one.
+        resource["secretRef"] = "c5c3-never-created"
     return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "managed", "resource": resource}}

@@ -110,31 +110,33 @@ def decide_revocation(
 
     proved  the state of the proof that Keystone answers the plane's admin
     """
-    probe = _recording_probe(child, marks, seen)
+    probe = _tracking_probe_manifest(child, marks, seen)
     id_ = probe["spec"]["import"]["id"]
     if child.kind == KORC_APPLICATION_CREDENTIAL and id_ != korc.NO_ID and korc.has_users_login(child):
-        return _prove_users_login(child, probe, proved, marks, plane, seen)
+        return _verify_user_credential(child, probe, proved, marks, plane, seen)
 
     recorded = decide_spec(importing(probe, plane.managed_cred_ref, {"id": id_}), marks, seen)
     message = PROBED[child.kind].message
     if not recorded.ready or recorded.child is None:
         return ChildState(phase=recorded.phase, message=f"{message}: {recorded.message}", writes=recorded.writes)
-    # The probe imports an id with the login that deletes, so it usually makes the proof needless.
+    # A recently resolved probe already shows that Keystone accepts the admin credential, so no separate check is
+    # needed.
     if is_fresh(recorded.child, seen.now):
         return recorded
     if not (recorded.child.status.id or recorded.child.status.conditions):
-        return asking(message, recorded.child).state()  # K-ORC has not tried it yet
+        # K-ORC has not reconciled the probe yet, so keep waiting.
+        return asking(message, recorded.child).state()
     return proved
 
 
-def _prove_users_login(
+def _verify_user_credential(
     credential: Child, probe: Body, proved: ChildState, marks: OwnershipMarks, plane: ControlPlane, seen: Observed
 ) -> ChildState:
     """Returns READY once Keystone has answered the user's own login, with which K-ORC will delete the credential.
 
     If that login does not work, the credential is switched to the login of the plane's admin.
     """
-    # A user may read only their own project, so the probe, which imports that project, is also the proof.
+    # A user can read only its own project, so the probe that imports this project also tests whether Keystone responds.
     login = {**credential.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
     as_user = importing(probe, login, probe["spec"]["import"])
     state = prove(as_user, PROBED[credential.kind].message, marks, seen)
@@ -143,7 +145,8 @@ def _prove_users_login(
     if live_probe is not None and not state.ready and login_is_unusable(live_probe):
         return replace(state, writes=switch_login(credential, plane.managed_cred_ref))
     if live_probe is not None and korc.read_probe(live_probe) is korc.ImportResult.ABSENT:
-        # Keystone answers 404 to a token for a deleted project. The admin's proof rules out a gateway.
+        # The 404 means either a deleted project or a broken gateway. If the admin can reach Keystone, the project is
+        # gone, so delete the credential as the admin.
         if proved.ready:
             return replace(state, writes=switch_login(credential, plane.managed_cred_ref))
         state = replace(state, writes=(*state.writes, *proved.writes))
@@ -188,7 +191,7 @@ def projects_of_other_orders(marks: OwnershipMarks, seen: Observed) -> list[Body
     return projects
 
 
-def _recording_probe(child: Child, marks: OwnershipMarks, seen: Observed) -> dict[str, Any]:
+def _tracking_probe_manifest(child: Child, marks: OwnershipMarks, seen: Observed) -> dict[str, Any]:
     """Returns the manifest of the probe that records how to find the child's resource. The caller adds a login."""
     revocable = PROBED[child.kind]
     probe = helper(revocable.probe_kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
@@ -208,18 +211,18 @@ def _recording_probe(child: Child, marks: OwnershipMarks, seen: Observed) -> dic
     if group_id := recorded.get(OF_GROUP) or child.status.resource.get("groupID"):
         probe["metadata"]["annotations"][OF_GROUP] = group_id
 
-    # An existing probe keeps its id, because a failed reconciliation empties the child's status. Without any id, the
-    # probe finds nothing and only serves as the record.
+    # Reuse the ID in an existing probe, because K-ORC clears the child's status after a failed reconciliation. If no ID
+    # is known, the probe finds nothing and only tracks the revocation.
     id_ = imported_id(live) or child.status.resource.get(revocable.id_field) or korc.NO_ID
     return importing(probe, {}, {"id": id_})
 
 
 def probes_of(child: Child) -> set[str]:
     """Returns the names of the children that revoking this child needs: its probe, and its role and group imports."""
-    return {child.metadata.name + PROBE} | _imports(korc.declared_resource(child))
+    return {child.metadata.name + PROBE} | _import_names(korc.declared_resource(child))
 
 
-def _imports(references: Body) -> set[str]:
+def _import_names(references: Body) -> set[str]:
     """Returns the names of the order's own imports that an assignment refers to."""
     return {references[field] for field in ("roleRef", "groupRef") if field in references}
 
@@ -255,7 +258,7 @@ class Revocation:
         """Returns the names of the children that stay until the revocation is over."""
         helpers = {self.name + suffix for suffix in (PROBE, BY_FILTER, PROOF_AFTER, ADOPTER, PROJECT_SUBSTITUTE)}
         helpers |= {self.name + suffix for _, suffix in SUBSTITUTES.values()}
-        return helpers | _imports(self.filter)
+        return helpers | _import_names(self.filter)
 
     @property
     def joined(self) -> list[Body]:

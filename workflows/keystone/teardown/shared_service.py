@@ -29,8 +29,9 @@ def is_probed(service: Child) -> bool:
     if service.deleting or adoption.is_kept(service):
         return False
     if service.metadata.annotations.get(adoption.ADOPTS) == "true":
-        return False  # the order has accepted all endpoints as its own
-    # Others cannot have found a service that never had its real name.
+        # With `adopt`, the order owns all endpoints of the service, so they may be deleted with it.
+        return False
+    # Skip a service that never had its real name, because nobody else can have found it to add endpoints.
     return bool(service.status.id) and not adoption.is_interim(service) and not adoption.never_named(service)
 
 
@@ -44,7 +45,7 @@ def decide_unshared(service: Child, marks: OwnershipMarks, plane: ControlPlane |
     If it has one that others have added, or that cannot be checked, the state's write detaches the Service instead.
     """
     if plane is None:
-        return _without_plane(service)
+        return _detach_and_delete(service)
     name = service.metadata.name
     login = plane.managed_cred_ref
     probe = lookup.helper(KORC_ENDPOINT, name + lookup.BY_FILTER, plane.namespace, marks)
@@ -52,34 +53,35 @@ def decide_unshared(service: Child, marks: OwnershipMarks, plane: ControlPlane |
     live = seen.of(probe)
     for child in seen.children.values():
         if (child.spec.get("resource") or {}).get("serviceRef") == name:
-            # A restore has brought the endpoint back if a probe exists. That probe could find it as a foreign one.
+            # If a probe already exists, this Endpoint was restored from a backup. Delete the probe, because it could
+            # mistake the endpoint for someone else's.
             outdated = (write(WriteOperation.DELETE, probe),) if live is not None and not live.deleting else ()
             return LookupPending(f"Endpoint {child.metadata.name} must be deleted first", outdated).state()
     if not korc.available(service) and korc.idle(service):
-        return _detached(service, "K-ORC cannot search for its endpoints")
+        return _detach_service(service, "K-ORC cannot search for its endpoints")
 
     proof = lookup.proof_for(name + lookup.PROOF_AFTER, KORC_SERVICE, marks, plane, login)
     match look_up(Lookup(probes=[probe], proof=proof, marks=marks, message=_MESSAGE), seen):
         case LookupPending() as asking:
             return asking.state()
         case ResourceFound():
-            return _detached(service, "it has endpoints that the order did not create")
+            return _detach_service(service, "it has endpoints that the order did not create")
         case ResourceGone():
             return ChildState(phase=Phase.READY)
 
 
-def _without_plane(service: Child) -> ChildState:
+def _detach_and_delete(service: Child) -> ChildState:
     """Detaches and deletes the Service in one go, so that it stays in the catalog after the ControlPlane is gone.
 
     Detaching removes the child's login, which K-ORC needs to release it. The last write restores that login, because
     without the plane it could not be looked up later.
     """
-    detached = _detached(service, "its endpoints cannot be checked without the ControlPlane")
+    detached = _detach_service(service, "its endpoints cannot be checked without the ControlPlane")
     body = reference_to(service)
     login = patch(body, {"spec": {"cloudCredentialsRef": service.spec["cloudCredentialsRef"]}})
     return replace(detached, writes=(*detached.writes, write(WriteOperation.DELETE, body), login))
 
 
-def _detached(service: Child, cause: str) -> ChildState:
+def _detach_service(service: Child, cause: str) -> ChildState:
     message = f"service {adoption.name_of(service)!r} ({service.status.id}) stays in the catalog, because {cause}"
     return ChildState(phase=Phase.WAITING, message=message, writes=(detach_without_login(service, log=message),))

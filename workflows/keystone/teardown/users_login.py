@@ -48,7 +48,8 @@ def login_to_delete(credential: Child, marks: OwnershipMarks, plane: ControlPlan
     version = _version_of_users_login(credential, marks, seen)
     is_untried = version is not None and credential.metadata.annotations.get(_RETURNED) != version
     if admin_refused(credential) and is_untried:
-        # Each version of the user's login is tried once, because refused logins can lock the user out.
+        # Try each version of the user's password only once, because failed authentication attempts can lock the user
+        # out.
         change = {"metadata": {"annotations": {_RETURNED: version}}, "spec": {"cloudCredentialsRef": users_login}}
         return (patch(reference_to(credential), change),)
     return switch_login(credential, plane.managed_cred_ref)
@@ -57,7 +58,8 @@ def login_to_delete(credential: Child, marks: OwnershipMarks, plane: ControlPlan
 def _user_can_delete(credential: Child) -> bool:
     if korc.is_reported(credential) and login_is_unusable(credential):
         return False
-    # Without an id, the user's login has never worked. It is then tried only after Keystone has refused the admin.
+    # If the credential has no ID, authenticating as the user has never worked. Try it only after Keystone has denied
+    # the admin's request.
     return bool(credential.status.id) or _RETURNED in credential.metadata.annotations
 
 

@@ -49,7 +49,7 @@ _MAYBE_FOREIGN = (Phase.REFUSED, Phase.COLLISION, Phase.PROBING)
 _READY = ChildState(phase=Phase.READY)
 
 
-class _States(NamedTuple):
+class _AccountChildStates(NamedTuple):
     """The states of an account's children.
 
     secret   the Secret with the wanted password
@@ -120,23 +120,25 @@ def decide_account(
 
     order = _with_domain_in_use(order, account, seen)
     domain = _decide_domain(order, account, seen)
-    if domain.phase is Phase.REFUSED:  # project and user would be created in the foreign object's domain
+    if domain.phase is Phase.REFUSED:
+        # The order does not own this Domain object. Stop, because the project and the user would be created in whatever
+        # domain it imports.
         verdict = not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message)
         return Decision(verdict=verdict, writes=sweep.writes)
 
     password = wanted_password(order, account, status, seen, sweeping=bool(sweep.left), unwritable=unwritable)
-    states = _states(order, account, password, domain, seen)
+    states = _decide_children(order, account, password, domain, seen)
     decision = (
-        _blocked(order, states, password, seen.now)
+        _report_first_blocker(order, states, password, seen.now)
         or ACCOUNT_CONDITION.while_sweeping(sweep)
         or password.preflight
-        or _provisioned(order, account, password.obstacle)
+        or _report_provisioned(order, account, password.obstacle)
     )
     generation = _generation_to_report(order, password, states.user, seen)
     return replace(
         decision,
-        writes=_writes(order, states, password, sweep, seen),
-        fields={"account": _status(order, account, generation, status, seen)},
+        writes=_collect_writes(order, states, password, sweep, seen),
+        fields={"account": _account_status(order, account, generation, status, seen)},
     )
 
 
@@ -151,17 +153,19 @@ def _with_domain_in_use(order: ServiceOrder, account: Account, seen: Observed) -
     return replace(order, domain_in_use=in_use)
 
 
-def _states(
+def _decide_children(
     order: ServiceOrder, account: Account, password: WantedPassword, domain: ChildState, seen: Observed
-) -> _States:
+) -> _AccountChildStates:
     """Decides on each child, and holds back the writes that have to wait for another child."""
     project_manifest = manifests.project(order, account)
-    project = _created_after(domain, _decide_project(order, account, project_manifest, seen), project_manifest, seen)
+    project = _delay_creation_until_ready(
+        domain, _decide_project(order, account, project_manifest, seen), project_manifest, seen
+    )
     project_is_ours = project.phase not in _MAYBE_FOREIGN
 
     user = _decide_user(order, account, password, seen)
-    if _is_claiming(user) and not _is_settled(project):
-        # The project is claimed first. Otherwise two orders that want both names could each get one.
+    if _is_claiming(user) and not _may_use_name(project):
+        # Claim the project name before the user name. Otherwise, two orders that want both names could each get one.
         user = replace(user, writes=())
 
     live_user = order.children.own(KORC_USER, "user", seen)
@@ -170,26 +174,31 @@ def _states(
     if project_is_ours and passwords.needs_secret(user, live_user, applied):
         secret = passwords.decide_secret(order.children, password.generation, live_user, seen, adopt=account.adopt)
 
-    if applies(user) and not (project_is_ours and secret.ready):  # the User refers to both
+    if applies(user) and not (project_is_ours and secret.ready):
+        # Do not write the User yet, because it refers to both the Project and the password Secret.
         user = replace(user, writes=())
-    user = _created_after(project, user, manifests.user_reference(order), seen)
+    user = _delay_creation_until_ready(project, user, manifests.user_reference(order), seen)
 
     roles = []
-    if _is_settled(project) and _is_settled(user):  # a role on a foreign user or project would give access away
+    # Assign roles only after the collision checks have passed, so that no role is granted for someone else's user or
+    # project.
+    if _may_use_name(project) and _may_use_name(user):
         roles = decide_roles(order, account, seen)
-    return _States(domain, project, user, secret, applied, roles)
+    return _AccountChildStates(domain, project, user, secret, applied, roles)
 
 
 def _is_claiming(state: ChildState) -> bool:
     return any(write.act is WriteOperation.CLAIM for write in state.writes)
 
 
-def _is_settled(state: ChildState) -> bool:
+def _may_use_name(state: ChildState) -> bool:
     """True once the probe and the claim are over, and have shown that the order may use the name."""
     return state.phase not in _MAYBE_FOREIGN and not _is_claiming(state)
 
 
-def _created_after(dependency: ChildState, state: ChildState, manifest: Body, seen: Observed) -> ChildState:
+def _delay_creation_until_ready(
+    dependency: ChildState, state: ChildState, manifest: Body, seen: Observed
+) -> ChildState:
     """Delays the creation of a child until the child that it refers to is Available.
 
     K-ORC would wait by itself, but could then create the resource just as a removal detaches the child as never
@@ -228,7 +237,8 @@ def _decide_project(order: ServiceOrder, account: Account, manifest: Body, seen:
 
 
 def _collision_remedy(user_name: str) -> str:
-    # The plane may have an admin of its own, so `names_admin` does not cover the one of Keystone's bootstrap.
+    # Never suggest adopting Keystone's bootstrap admin. `names_admin` misses that user if the ControlPlane uses a
+    # different admin.
     if keystone_name_key(user_name) == "admin":
         return (
             "A user with this name is usually Keystone's administrator: delete this order, and create it under"
@@ -264,7 +274,8 @@ def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword
         adopt=account.adopt,
         same=is_same_user,
         any_generation=True,
-        exact=True,  # a write must not overwrite a request for a new password that has arrived since the read
+        # Fail on a conflict, so that the write cannot overwrite a rotation request that arrived after the read.
+        exact=True,
     )
     return provisioning.decide_probed(order.ref, probed, seen)
 
@@ -279,12 +290,13 @@ def _domain_name(order: ServiceOrder, handle: str, seen: Observed) -> str:
     return str(identity.resource_of(domain.spec).get("name") or "")
 
 
-def _writes(
-    order: ServiceOrder, states: _States, password: WantedPassword, sweep: RemovalDecision, seen: Observed
+def _collect_writes(
+    order: ServiceOrder, states: _AccountChildStates, password: WantedPassword, sweep: RemovalDecision, seen: Observed
 ) -> tuple[Write, ...]:
     children = order.children
     writes: tuple[Write, ...] = ()
-    if not states.applied.ready:  # K-ORC must stop logging in with the old password, or Keystone may lock the user
+    if not states.applied.ready:
+        # The password is changing. Stop K-ORC from using the old one, because failed attempts could lock the user out.
         writes += login.withdraw(children, seen)
     writes += writes_of([states.domain, states.secret, states.project, states.user, *states.roles])
     writes += sweep.writes
@@ -294,7 +306,9 @@ def _writes(
     return writes + passwords.tidy_secrets(children, password.generation, states.user, states.applied, delivered, seen)
 
 
-def _blocked(order: ServiceOrder, states: _States, password: WantedPassword, now: datetime) -> Decision | None:
+def _report_first_blocker(
+    order: ServiceOrder, states: _AccountChildStates, password: WantedPassword, now: datetime
+) -> Decision | None:
     """Returns the False condition for the first child that is not ready. None if all are."""
     chain = _with_domain_fault([states.project, states.user, states.secret, states.applied], states.domain, now)
     blocker = _first_blocker(chain)
@@ -334,7 +348,7 @@ def _with_domain_fault(chain: list[ChildState], domain: ChildState, now: datetim
     return [state if state.ready else replace(state, message=f"{state.message} ({domain.message})") for state in chain]
 
 
-def _provisioned(order: ServiceOrder, account: Account, obstacle: str) -> Decision:
+def _report_provisioned(order: ServiceOrder, account: Account, obstacle: str) -> Decision:
     name = account.effective_user(order.ref.name)
     verdict = Verdict(
         type=reasons.ACCOUNT_READY,
@@ -353,20 +367,22 @@ def _unknown_children(order: ServiceOrder, seen: Observed) -> tuple[str, ...]:
 def _generation_to_report(order: ServiceOrder, password: WantedPassword, user: ChildState, seen: Observed) -> int:
     """Returns the value for `status.account.passwordGeneration`."""
     if password.cause is RotationCause.SCHEDULED and not applies(user):
-        # Once the status has the next generation, the rotation is no longer due. So the User has to get it first.
+        # Report the current generation until the User is updated. Reporting the next one early would make the scheduled
+        # rotation look finished.
         live_user = order.children.own(KORC_USER, "user", seen)
         assert live_user is not None
         return passwords.generation_of(live_user)
     return password.generation
 
 
-def _status(
+def _account_status(
     order: ServiceOrder, account: Account, generation: int, old: AccountStatus, seen: Observed
 ) -> dict[str, Any]:
     """Builds the next `status.account` from the children and the `old` one."""
     user = order.children.own(KORC_USER, "user", seen)
     project = order.children.own(KORC_PROJECT, "project", seen)
-    scheduled_from = None  # after a rotation, the schedule counts from `lastPasswordRotation`
+    # Clear `scheduledFrom` after a rotation, because the schedule then counts from `lastPasswordRotation`.
+    scheduled_from = None
     if user is not None and generation == old.password_generation:
         scheduled_from = rotation.scheduled_from(order, account, old, seen.now)
     status = AccountStatus(
@@ -378,7 +394,8 @@ def _status(
         last_password_rotation=_last_rotation(order, generation, old, seen),
         scheduled_from=scheduled_from,
         application_credential=_credential_status(order, old, seen),
-        unknown_children=_unknown_children(order, seen) or None,  # for the delivery's step, which words the condition
+        # The delivery step reads this field to list these objects in the condition's message.
+        unknown_children=_unknown_children(order, seen) or None,
     )
     if user is not None:
         status = status.model_copy(update={"next_password_rotation": rotation.next_rotation(account, status, user)})
@@ -393,7 +410,7 @@ def _password_expiry(user: Child | None) -> str | None:
 def _last_rotation(order: ServiceOrder, generation: int, old: AccountStatus, seen: Observed) -> str | None:
     if generation <= 1 or generation == old.password_generation:
         return old.last_password_rotation
-    # With the Secret's creation time, every attempt of the step reports the same time.
+    # Use the Secret's creation time, so that every retry of this step reports the same rotation time.
     secret = seen.of(delivery.password_secret(order, generation))
     created_at = secret.metadata.creation_timestamp if secret else None
     return rfc3339(created_at or seen.now)
@@ -406,5 +423,6 @@ def _credential_status(order: ServiceOrder, old: AccountStatus, seen: Observed) 
     """
     if old.application_credential:
         return old.application_credential
-    # K-ORC's login Secret stays until the last application credential is gone, so it makes up for a lost status.
+    # If the status was lost, K-ORC's authentication Secret shows that application credentials may remain, because it is
+    # deleted only after the last one.
     return CredentialStatus() if order.children.own(SECRET, LOGIN, seen) else None

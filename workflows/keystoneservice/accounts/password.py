@@ -65,7 +65,8 @@ def wanted_password(
     unwritable  why a dry run could not write the next password to a Secret, or empty
     """
     user = order.children.own(KORC_USER, "user", seen)
-    if user is None:  # a new account
+    if user is None:
+        # A new account starts with password generation 1.
         return WantedPassword(generation=1, annotation="1")
 
     generation = passwords.generation_of(user)
@@ -77,27 +78,31 @@ def wanted_password(
         requested=is_requested(user),
         scheduled=rotation.is_due(order, account, status, user, seen.now),
     )
-    # A person requests a rotation by emptying this annotation. It stays empty until the next generation is wanted.
+    # An empty annotation is a request for a rotation, so keep it empty until the rotation actually starts.
     annotation = user.metadata.annotations.get(passwords.GENERATION, str(generation))
     current = WantedPassword(generation=generation, annotation=annotation, cause=cause)
     if cause is RotationCause.NONE:
         return current
 
-    # The old password ends as soon as the User has the next. So each obstacle to a delivery delays the rotation.
+    # A new password invalidates the old one immediately, so delay the rotation while anything would block its delivery.
     delayed = replace(current, delayed=True)
     if sweeping or blocking(decide_roles(order, account, seen)):
-        return delayed  # AccountReady is False meanwhile, and the workflow then skips the step that delivers
+        # AccountReady is False in these cases, so the workflow would skip the delivery of a new password.
+        return delayed
     successor = WantedPassword(generation=generation + 1, annotation=str(generation + 1), cause=cause)
-    if not _is_worth_keeping(order, user, seen):
+    if not _is_current_password_usable(order, user, seen):
         return successor
     if unwritable and is_revoked(user):
-        return successor  # the preflight is skipped too, because it cannot pass without a write to the Secret
+        # `rotate --now` revokes the password even if the next one cannot be delivered. Skip the preflight too, because
+        # it needs a writable Secret.
+        return successor
     if unwritable:
         which = "scheduled" if cause is RotationCause.SCHEDULED else "requested"
         waits = f"The {which} password rotation waits until the next password can be delivered."
         return replace(delayed, obstacle=f"{waits} {unwritable}.")
     if unfinished := _decide_preflight(order, user, seen):
-        return replace(delayed, preflight=unfinished)  # OpenBao or External Secrets may be down
+        # Delay the rotation until the test sync succeeds, because OpenBao or External Secrets may be down.
+        return replace(delayed, preflight=unfinished)
     return successor
 
 
@@ -122,7 +127,7 @@ def fetch_has_failed(order: ServiceOrder, seen: Observed) -> bool:
     return external is not None and not is_true(external.status.conditions, "Ready")
 
 
-def _is_worth_keeping(order: ServiceOrder, user: Child, seen: Observed) -> bool:
+def _is_current_password_usable(order: ServiceOrder, user: Child, seen: Observed) -> bool:
     """False if the current password is lost, expired or not to be trusted, so that waiting would protect nothing."""
     current = seen.of(delivery.password_secret(order, passwords.generation_of(user)))
     if current is None or passwords.has_expired(user, seen.now):
@@ -138,26 +143,32 @@ def _decide_preflight(order: ServiceOrder, user: Child, seen: Observed) -> Decis
     current = seen.of(delivery.password_secret(order, passwords.generation_of(user)))
     assert current is not None
     fetch = delivery.external_reference(order.ref)
-    if not seen.has_read(fetch):  # the request arrived during this step, and causes another reconciliation
-        return _wait(fetch, "")
+    if not seen.has_read(fetch):
+        # The rotation request arrived during this step, so the ExternalSecret was not read. The next reconciliation
+        # reads it.
+        return _wait_for_sync(fetch, "")
     external = seen.of(fetch)
     if external is None or not order.marks.own(external.metadata):
-        return None  # the order has no ExternalSecret that could be tested
+        # Skip the preflight, because the order has no ExternalSecret to test.
+        return None
     delivered = seen.of(delivery.consumer(order.ref))
     if delivered is None or delivered.data.get("password") != current.data.get("password"):
-        return None  # clients do not have the current password anyway
+        # Skip the preflight: clients do not have the current password, so a rotation cannot break them.
+        return None
 
     check = preflight(fetch, external, passwords.subject_of(user), seen.now)
-    if check.age is None:  # it has not been requested yet
-        return _wait(fetch, _NOT_FETCHED, check.request)
+    if check.age is None:
+        # No test sync has been requested for this password yet, so request one.
+        return _wait_for_sync(fetch, _NOT_FETCHED, check.request)
     if fetch_has_failed(order, seen):
         if check.age < _RETRY_SECONDS:
-            return _wait(fetch, ready_detail(external))
-        return _wait(fetch, ready_detail(external), *_push_again(order, seen), check.request)
+            return _wait_for_sync(fetch, ready_detail(external))
+        return _wait_for_sync(fetch, ready_detail(external), *_push_again(order, seen), check.request)
     if check.pending:
-        return _wait(fetch, _NOT_FETCHED, linger=True)
-    if not check.passed:  # its result is too old
-        return _wait(fetch, _NOT_FETCHED, check.request)
+        return _wait_for_sync(fetch, _NOT_FETCHED, linger=True)
+    if not check.passed:
+        # The last successful sync is too old to show that OpenBao is up, so request another.
+        return _wait_for_sync(fetch, _NOT_FETCHED, check.request)
     return None
 
 
@@ -170,7 +181,7 @@ def _push_again(order: ServiceOrder, seen: Observed) -> tuple[Write, ...]:
     return (annotate(push, delivery.PUSH_AGAIN, str(int(seen.now.timestamp()))),)
 
 
-def _wait(fetch: Body, detail: str, *writes: Write, linger: bool = False) -> Decision:
+def _wait_for_sync(fetch: Body, detail: str, *writes: Write, linger: bool = False) -> Decision:
     message = (
         f"The rotation waits until {mention(fetch)} has synced from OpenBao again{detail}. The old password stays"
         " valid until then."

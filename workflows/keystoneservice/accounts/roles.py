@@ -62,7 +62,8 @@ def _wait_for_other_spelling(role: str, assignment: Body, marks: OwnershipMarks,
         if other.metadata.name == assignment["metadata"]["name"] or not marks.own(other.metadata):
             continue
         if not could_make(other, marks.prefix):
-            continue  # it binds the role on another scope or for another actor, and stays
+            # Ignore an assignment for another scope, user or group. It is kept, so it cannot revoke this role.
+            continue
         spelling = _role_of(other, namespace, seen)
         if not spelling or keystone_name_key(spelling) != keystone_name_key(role):
             continue
@@ -70,7 +71,8 @@ def _wait_for_other_spelling(role: str, assignment: Body, marks: OwnershipMarks,
             f"{KORC_ROLE_ASSIGNMENT} {namespace}/{other.metadata.name} assigns the same role, spelled {spelling!r},"
             " and must be revoked first."
         )
-        # If the new assignment exists already, it would lose its role unnoticed. It is made again afterwards.
+        # Deleting the old assignment would silently revoke the new one's role too. Delete the new one as well, so that
+        # it is recreated afterward.
         writes = (write(WriteOperation.DELETE, assignment),) if seen.of(assignment) else ()
         return ChildState(phase=Phase.WAITING, message=message, writes=writes, child=other)
     return None

@@ -41,9 +41,10 @@ def scheduled_from(order: ServiceOrder, account: Account, status: AccountStatus,
     interval = account.password_schedule.interval
     if not interval or not status.password_generation:
         return None
-    if status.next_password_rotation:  # the schedule is running already
+    if status.next_password_rotation:
+        # The schedule is already running, so keep its start time.
         return status.scheduled_from
-    # Each order starts at another point of the interval, so that many accounts do not all rotate at once.
+    # Start each order at a different point in the interval, so that accounts do not all rotate at once.
     return now - interval * share(order.uid)
 
 
@@ -53,7 +54,8 @@ def next_rotation(account: Account, status: AccountStatus, user: Child) -> datet
         set_at: datetime | None = datetime.fromisoformat(status.last_password_rotation)
     else:
         set_at = user.metadata.creation_timestamp
-    if not account.delivers_password:  # a hidden password has no schedule, but must not expire
+    if not account.delivers_password:
+        # Only K-ORC uses this password. It has no schedule, but must be rotated before Keystone expires it.
         return schedule.before_expiry(user, set_at)
     return schedule.next_rotation(account.schedule, user, set_at, status.scheduled_from)
 
@@ -63,14 +65,16 @@ def is_due(order: ServiceOrder, account: Account, status: AccountStatus, user: C
     if order.paused:
         return False
     if not status.next_password_rotation:
-        return False  # a schedule that was just turned on first gets its start from `scheduled_from`
+        # A newly enabled schedule is not due until `scheduled_from` has given it a start time.
+        return False
     at = next_rotation(account, status, user)
     return schedule.is_due(order.children, user, at, status.password_generation, now)
 
 
 def series(order: ServiceOrder, account: Account, status: AccountStatus) -> CredentialTerms:
     """Describes the application credentials that the account is to have."""
-    # Keystone fixes a credential's roles at its creation. They are part of the scope, so other roles replace it.
+    # Keystone fixes a credential's roles at creation. Include them in `scope`, so that changing the roles replaces the
+    # credential.
     roles = sorted(map(keystone_name_key, manifests.roles(account)))
     return CredentialTerms(
         children=order.children,

@@ -106,7 +106,7 @@ def login(order: ServiceOrder, account: Account, cloud: Cloud, secret: str, cred
 
 def digest(values: Mapping[str, str]) -> str:
     """Hashes the values of the source Secret, so that an annotation can show which content was pushed or fetched."""
-    # The other keys only repeat parts of clouds.yaml.
+    # Hash only these keys, because the others repeat values from clouds.yaml.
     keys = (clouds.DOCUMENT, clouds.CACERT, *sorted(filter(formats.is_format_key, values)))
     return hashlib.sha256("".join(values.get(key, "") for key in keys).encode()).hexdigest()
 

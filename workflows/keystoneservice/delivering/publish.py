@@ -59,8 +59,10 @@ def decide_publish(order: ServiceOrder, generation: int, content: LoginContent |
     """
     if content is None:
         name = f"Secret {order.plane.namespace}/{delivery.password_name(order.ref, generation)}"
-        return _wait(f"{name} has no password to deliver. Use `c5c3-orders rotate ORDER` to generate a new one.")
-    # Each check returns None once its part is done.
+        return _report_waiting(
+            f"{name} has no password to deliver. Use `c5c3-orders rotate ORDER` to generate a new one."
+        )
+    # The first unfinished delivery stage decides. Each check returns None once its stage is done.
     return (
         _check_source(order, content, seen)
         or _check_push(order, content, seen)
@@ -68,7 +70,7 @@ def decide_publish(order: ServiceOrder, generation: int, content: LoginContent |
         or _check_fetch(order, content, seen)
         or _check_explicit_metadata(order, seen)
         or _check_readable(content)
-        or _delivered(order, content, seen.now)
+        or _report_delivered(order, content, seen.now)
     )
 
 
@@ -92,9 +94,9 @@ def _check_push(order: ServiceOrder, content: LoginContent, seen: Observed) -> D
             f"{mention(push)} is being recreated because its source Secret was temporarily"
             f" missing{ready_detail(pushed)}"
         )
-        return _wait(message, write(WriteOperation.DELETE, push, exact=True))
+        return _report_waiting(message, write(WriteOperation.DELETE, push, exact=True))
     if not _has_pushed(pushed, seen.of(delivery.external_reference(order.ref)), content.digest):
-        return _wait(f"{mention(push)} has not pushed the credential to OpenBao yet{ready_detail(pushed)}")
+        return _report_waiting(f"{mention(push)} has not pushed the credential to OpenBao yet{ready_detail(pushed)}")
     return None
 
 
@@ -103,7 +105,8 @@ def _has_pushed(pushed: Child, external: Child | None, digest: str) -> bool:
     version = pushed.status.synced_resource_version
     if not version or not is_true(pushed.status.conditions, "Ready"):
         return False
-    # `Ready` may refer to an earlier push. The ExternalSecret records the content and the push that it fetched last.
+    # The PushSecret's `Ready` may refer to an earlier push. For new content, require a different push than the one that
+    # the ExternalSecret last fetched.
     last_fetch = external.metadata.annotations.get(delivery.FORCE_SYNC, "") if external else ""
     fetched_digest, _, fetched_version = last_fetch.partition("/")
     return fetched_digest in ("", digest) or version != fetched_version
@@ -119,8 +122,8 @@ def _check_foreign_secret(order: ServiceOrder, seen: Observed) -> Decision | Non
     consumer = seen.of(delivery.consumer(order.ref))
     assert consumer is not None
     if is_another_orders(order.ref, consumer.metadata):
-        return _error(describe_foreign(order.ref, consumer.metadata))
-    return _error(describe_foreign_child(SECRET, order.ref.namespace, delivery.consumer_name(order.ref)))
+        return _report_error(describe_foreign(order.ref, consumer.metadata))
+    return _report_error(describe_foreign_child(SECRET, order.ref.namespace, delivery.consumer_name(order.ref)))
 
 
 def is_consumer_foreign(order: ServiceOrder, seen: Observed) -> bool:
@@ -134,7 +137,8 @@ def is_consumer_foreign(order: ServiceOrder, seen: Observed) -> bool:
 def _was_fetched_for(order: ServiceOrder, consumer: Child) -> bool:
     """True if External Secrets has created the Secret for this order."""
     owners = consumer.metadata.owner_references
-    if not owners:  # a Secret from a backup has only its labels
+    if not owners:
+        # A Secret that was restored from a backup has no owner references, so identify it by its labels.
         return order.marks.labels.items() <= consumer.metadata.labels.items()
     name = delivery.consumer_name(order.ref)
     return any(owner.get("kind") == "ExternalSecret" and owner.get("name") == name for owner in owners)
@@ -162,7 +166,7 @@ def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Observed) -> 
     state = _describe_stale(consumer, stale_keys)
     wait = f"Waiting for the next sync of {mention(fetch)}{ready_detail(external)}"
     message = f"{mention(delivery.consumer(order.ref))} {state}. {wait}"
-    return _wait(message, *_push_again(pushed, external, consumer, seen.now))
+    return _report_waiting(message, *_push_again(pushed, external, consumer, seen.now))
 
 
 def reports_failed_fetch(order: ServiceOrder, seen: Observed) -> bool:
@@ -201,7 +205,8 @@ def _push_again(pushed: Child, external: Child | None, consumer: Child | None, n
         return ()
     fetched_at = external.status.refresh_time
     if pushed.metadata.annotations.get(delivery.PUSH_AGAIN) == fetched_at:
-        return ()  # once for each fetch
+        # The push has already been repeated for this fetch, so do not repeat it again.
+        return ()
     if now - datetime.fromisoformat(fetched_at) < _STALE_PAUSE:
         return ()
     return (annotate(reference_to(pushed), delivery.PUSH_AGAIN, fetched_at),)
@@ -216,23 +221,23 @@ def _check_explicit_metadata(order: ServiceOrder, seen: Observed) -> Decision | 
     if includes(meta.labels, order.explicit.labels) and includes(meta.annotations, order.explicit.annotations):
         return None
     fetch = delivery.external_reference(order.ref)
-    return _wait(
+    return _report_waiting(
         f"{mention(secret)} contains the current credential, but lacks labels or annotations from spec.secret."
         f" Waiting for the next sync of {mention(fetch)}{ready_detail(seen.of(fetch))}"
     )
 
 
 def _check_readable(content: LoginContent) -> Decision | None:
-    return _error(content.fault) if content.fault else None
+    return _report_error(content.fault) if content.fault else None
 
 
-def _delivered(order: ServiceOrder, content: LoginContent, now: datetime) -> Decision:
+def _report_delivered(order: ServiceOrder, content: LoginContent, now: datetime) -> Decision:
     """Returns the True condition, with the time at which the order has to be reconciled again."""
     dates = []
     if content.expires:
         dates.append(datetime.fromisoformat(content.expires))
-    # Skip a rotation that is long overdue: it is blocked, and `provision_account` already polls for the cause. That
-    # step may not have seen a date that has only just passed.
+    # Schedule a reconciliation for the rotation, even if it became due moments ago and `provision_account` missed it.
+    # Skip a long overdue rotation, because that step already polls for what blocks it.
     if content.rotates and not order.paused and now - content.rotates <= _OVERDUE:
         dates.append(content.rotates)
     verdict = Verdict(
@@ -258,15 +263,19 @@ def _write_if_different(
     if live is None:
         return _apply(wanted)
     if obstacle := foreign_or_deleting(live, order.marks):
-        if obstacle.phase is Phase.REFUSED:  # a foreign object has the name
-            return _error(obstacle.message)
-        return _wait(obstacle.message)  # it is being deleted, and is made again afterwards
+        if obstacle.phase is Phase.REFUSED:
+            # An object with this name exists, but the order does not own it.
+            return _report_error(obstacle.message)
+        # The object is being deleted, so wait until it can be recreated.
+        return _report_waiting(obstacle.message)
 
-    if data is not None and not includes(live.data, data):  # the credential has changed
+    if data is not None and not includes(live.data, data):
+        # The credential has changed, so update the source Secret.
         return _apply(wanted)
     if _is_up_to_date(order, live, wanted):
         return None
-    is_transfer = data is None  # the PushSecret or the ExternalSecret
+    # Only the source Secret has `data`, so None means the PushSecret or the ExternalSecret.
+    is_transfer = data is None
     if is_transfer and _needs_only_owner_references(order, live, wanted):
         # This write leaves our labels out, because a new label would make External Secrets push or fetch.
         return _apply(_without_own_labels(wanted))
@@ -275,7 +284,8 @@ def _write_if_different(
 
 def _is_up_to_date(order: ServiceOrder, live: Child, wanted: Body) -> bool:
     """True if the object's spec and metadata need no write."""
-    if outdated(live.metadata, wanted):  # it still has a label or annotation that was removed from the order
+    if outdated(live.metadata, wanted):
+        # The object still has a label or annotation that was removed from the order.
         return False
     if order.marks.controls(live.metadata):
         # The owner reference proves that the object is the order's, so it needs no labels. CobaltCore sets none, and
@@ -290,30 +300,30 @@ def _needs_only_owner_references(order: ServiceOrder, live: Child, wanted: Body)
     if has_our_labels or not order.marks.controls(live.metadata):
         return False
     unlabelled = _without_own_labels(wanted)
-    return as_declared(live, {**unlabelled, "metadata": _without(unlabelled["metadata"], "ownerReferences")})
+    return as_declared(live, {**unlabelled, "metadata": _without_field(unlabelled["metadata"], "ownerReferences")})
 
 
 def _without_own_labels(wanted: Body) -> Body:
     """Returns the manifest without the two labels that name its order. Labels that are copied from the order stay."""
     copied = {key: value for key, value in wanted["metadata"]["labels"].items() if not is_own_key(key)}
-    return InheritedMetadata(labels=copied).onto({**wanted, "metadata": _without(wanted["metadata"], "labels")})
+    return InheritedMetadata(labels=copied).onto({**wanted, "metadata": _without_field(wanted["metadata"], "labels")})
 
 
 def _apply(manifest: Body) -> Decision:
     advice = IF_SOURCE_DENIED if manifest["kind"] == SECRET else ""
-    return _wait(
+    return _report_waiting(
         f"{mention(manifest)} has not been applied yet.", write(WriteOperation.APPLY, manifest, if_denied=advice)
     )
 
 
-def _without(metadata: Body, field: str) -> Body:
+def _without_field(metadata: Body, field: str) -> Body:
     return {key: value for key, value in metadata.items() if key != field}
 
 
-def _wait(message: str, *writes: Write) -> Decision:
+def _report_waiting(message: str, *writes: Write) -> Decision:
     verdict = not_ready(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message)
     return Decision(verdict=verdict, writes=writes, linger=True)
 
 
-def _error(message: str) -> Decision:
+def _report_error(message: str) -> Decision:
     return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, message))
