@@ -7,7 +7,6 @@ fix.
 from __future__ import annotations
 
 import logging
-from enum import Enum, auto
 from functools import partial
 
 from activities.clients.errors import ClusterError
@@ -16,7 +15,7 @@ from activities.clients.kube.clusters import REGISTRATION_LABEL
 from watcher.events.sources import sources_of
 from watcher.leader import NAME
 from watcher.settings import WatcherSettings
-from worker.runtime.startup import CannotStart, is_served, until_answered
+from worker.runtime.startup import CannotStart, ListResult, try_list, until_answered
 from workflows.api.kinds import LEASE, SECRET, Kind
 from workflows.declaration.kind import Registry
 from workflows.reconcile.settings import install_command
@@ -27,28 +26,22 @@ _NOTHING = {"c5c3.io/start-check": "none"}
 """A selector that matches nothing, so the list tests the permission without transferring objects."""
 
 
-class _ListResult(Enum):
-    OK = auto()
-    FORBIDDEN = auto()
-    UNKNOWN_KIND = auto()
-
-
 async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: Registry) -> None:
     """Waits for the management cluster. Raises `CannotStart` if a permission or an order's CRD is missing there."""
     missing: list[str] = []
     for source in sources_of(registry):
-        result = await _try_list(cluster, source.kind, None, _NOTHING)
-        if result is _ListResult.UNKNOWN_KIND and source.is_order:
+        result = await _list_with_retries(cluster, source.kind, None, _NOTHING)
+        if result is ListResult.UNKNOWN_KIND and source.is_order:
             raise _missing_crd(source.kind, settings)
-        if result is _ListResult.UNKNOWN_KIND:
+        if result is ListResult.UNKNOWN_KIND:
             _log_missing_kind(source.kind)
-        elif result is _ListResult.FORBIDDEN:
+        elif result is ListResult.FORBIDDEN:
             missing.append(_name(source.kind))
 
-    result = await _try_list(cluster, SECRET, settings.clusters_namespace, REGISTRATION_LABEL | _NOTHING)
-    if result is _ListResult.UNKNOWN_KIND:
+    result = await _list_with_retries(cluster, SECRET, settings.clusters_namespace, REGISTRATION_LABEL | _NOTHING)
+    if result is ListResult.UNKNOWN_KIND:
         _log_missing_kind(SECRET)
-    elif result is _ListResult.FORBIDDEN:
+    elif result is ListResult.FORBIDDEN:
         missing.append(f"secrets in namespace {settings.clusters_namespace}")
     if missing := list(dict.fromkeys(missing)):
         raise CannotStart(
@@ -59,15 +52,12 @@ async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: R
         await _check_lease(cluster, settings)
 
 
-async def _try_list(cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str]) -> _ListResult:
-    """Lists the kind to find out whether the cluster has it, and whether the watcher has permission."""
+async def _list_with_retries(cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str]) -> ListResult:
+    """Repeats `try_list` until the cluster answers. Raises `CannotStart` if the cluster cannot be used."""
     try:
-        served = await until_answered(partial(is_served, cluster, kind, namespace, labels))
+        return await until_answered(partial(try_list, cluster, kind, namespace, labels))
     except ClusterError as error:
-        if error.status == 403:
-            return _ListResult.FORBIDDEN
         raise _unusable(error) from None
-    return _ListResult.OK if served else _ListResult.UNKNOWN_KIND
 
 
 def _missing_crd(kind: Kind, settings: WatcherSettings) -> CannotStart:

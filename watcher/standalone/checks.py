@@ -15,9 +15,9 @@ from watcher.standalone.lease import beside_external_message
 from worker.checks import renewal
 from worker.cli import FILES
 from worker.runtime.installation import Installation
-from worker.runtime.startup import CannotStart, is_served, until_answered
+from worker.runtime.startup import CannotStart, ListResult, try_list, until_answered
 from worker.settings import WorkerSettings
-from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE, Kind
+from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE
 from workflows.declaration.kind import Registry
 from workflows.reconcile.settings import install_command
 
@@ -38,9 +38,10 @@ async def check_prepared(
         if await cluster.get(NAMESPACE, None, namespace) is None:
             missing.append(f"the namespace {namespace}")
     orders = [kind for kind in registry.definitions() if kind != CONTROL_PLANE]
-    if any([await _lacks_crd(cluster, kind, namespace) for kind in orders]):
+    # Ignore missing permissions here, because the checks of the worker and the watcher report them.
+    if ListResult.UNKNOWN_KIND in [await try_list(cluster, kind, namespace) for kind in orders]:
         missing.append("the order CRDs")
-    if await _lacks_crd(cluster, CONTROL_PLANE, namespace):
+    if await try_list(cluster, CONTROL_PLANE, namespace) is ListResult.UNKNOWN_KIND:
         missing.append("the ControlPlane CRD")
     if missing:
         command = install_command(settings.serve_planes or "NAMESPACE", namespace, cluster_options)
@@ -58,15 +59,6 @@ async def _wait_for_cluster(cluster: Cluster, namespace: str) -> None:
                 f" {FILES}/deploy/rbac"
             ) from None
         raise CannotStart(f"the cluster cannot be used ({error}): check --kubeconfig and --context") from None
-
-
-async def _lacks_crd(cluster: Cluster, kind: Kind, namespace: str) -> bool:
-    try:
-        return not await is_served(cluster, kind, namespace)
-    except ClusterError as error:
-        if error.status != 403:
-            raise
-        return False  # the checks of worker and watcher report the missing right
 
 
 class OtherInstallations:

@@ -7,6 +7,7 @@ import logging
 import math
 import signal
 from collections.abc import Awaitable, Callable, Coroutine
+from enum import Enum, auto
 from typing import Any, TypeVar
 
 from activities.clients.errors import ClusterError, NotServed
@@ -53,6 +54,24 @@ async def is_served(cluster: Cluster, kind: Kind, namespace: str | None, labels:
     except NotServed:
         return False
     return True
+
+
+class ListResult(Enum):
+    OK = auto()
+    FORBIDDEN = auto()
+    UNKNOWN_KIND = auto()
+
+
+async def try_list(
+    cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str] | None = None
+) -> ListResult:
+    """Like `is_served`, but returns a missing permission as a result instead of raising it."""
+    try:
+        return ListResult.OK if await is_served(cluster, kind, namespace, labels) else ListResult.UNKNOWN_KIND
+    except ClusterError as error:
+        if error.status != 403:
+            raise
+        return ListResult.FORBIDDEN
 
 
 def on_stop_signal(callback: Callable[[], None]) -> None:
