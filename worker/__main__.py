@@ -20,7 +20,8 @@ def main(
     with start.importing():
         from worker.program import run
         from workflows.registry import served_kinds
-    # The planes' workflow is needed even without a namespace, because the run of a plane that was served has to end.
+    # Register the ControlPlane workflow even if no namespace is configured, so that the workflows of previously managed
+    # ControlPlanes can finish.
     served = served_kinds(settings.plane_namespaces, rotations=settings.serves_rotations)
     start.leave(run(settings, registry or served))
 

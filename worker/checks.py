@@ -33,7 +33,8 @@ from workflows.reconcile.settings import install_command
 
 _log = logging.getLogger(__name__)
 
-_RENEWED_WITHIN = 10.0  # CobaltCore renews every 2 s and gives up leading after 10
+# CobaltCore renews its Lease every 2 seconds, and gives up leadership after 10 seconds without a renewal.
+_RENEWED_WITHIN = 10.0
 _POLL_SECONDS = 1.0
 
 
@@ -50,7 +51,8 @@ async def check_cluster(
             " CRDs with K-ORC. To install the ControlPlane CRD, set planes.serve in the Helm chart, or run"
             f" `{command}`"
         )
-    known = (*needed, KORC_REGION)  # endpoints do without regions
+    # Do not report a missing Region CRD: endpoints are then created without a region.
+    known = (*needed, KORC_REGION)
     others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE) if kind.group and kind not in known]
     if missing := await _unserved(cluster, others, settings.operator_namespace):
         _log.info("the management cluster has no CRD for %s: orders that need these kinds will report it", missing)

@@ -61,14 +61,16 @@ class PollerCheck:
     async def _ask(self) -> str:
         questions = (self._ask_about(queue_type, queue) for queue_type, queue in _QUEUES.items())
         try:
-            # A call's own timeout does not cover connecting, which hangs while packets are dropped.
+            # Add an overall timeout, because the RPC timeout does not cover connecting, which hangs if packets are
+            # dropped.
             answers = await asyncio.wait_for(asyncio.gather(*questions), _ANSWER_SECONDS)
         except TimeoutError:
             return f"cannot list the task queue's pollers in Temporal: no response within {_ANSWER_SECONDS} s"
         return next((why for why in answers if why), "")
 
     async def _ask_about(self, queue_type: str, queue: TaskQueueType.ValueType) -> str:
-        client = self._worker.client  # replaced when the TLS files are rotated
+        # Get the client from the worker each time, because it is replaced when the TLS files are rotated.
+        client = self._worker.client
         request = DescribeTaskQueueRequest(
             namespace=client.namespace,
             task_queue=TaskQueue(name=self._worker.task_queue),
@@ -80,7 +82,8 @@ class PollerCheck:
             return f"cannot list the task queue's pollers in Temporal: {error.message}"
         if self._is_listed_in(answer.pollers):
             return ""
-        # That answer covers one partition of the task queue. The mode that covers all is deprecated, so it is second.
+        # The first response covers only one partition of the task queue. Enhanced mode covers all, but is deprecated,
+        # so it is only the fallback.
         request = DescribeTaskQueueRequest(
             namespace=client.namespace,
             task_queue=request.task_queue,

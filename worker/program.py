@@ -114,7 +114,8 @@ async def serve(
             return await clusters.management.why_unusable() or await polling.why_not_ready()
 
         readiness.set_check(why_not_ready)
-        # Objects loaded so far are permanent. Scanning them in each full collection would delay every step.
+        # Exempt the objects loaded so far from garbage collection. They are permanent, and scanning them would delay
+        # every step.
         gc.collect()
         gc.freeze()
         for work in _background_work(settings, client, worker):

@@ -18,7 +18,8 @@ from temporalio.service import RPCError, RPCStatusCode
 _log = logging.getLogger("worker")
 
 _POLL_SECONDS = 30.0
-_FIRST_POLL_SECONDS = 3.0  # a deployment is there once its first worker has polled
+# Delay the first check, because Temporal creates a worker deployment only when its first worker polls.
+_FIRST_POLL_SECONDS = 3.0
 
 
 async def follow(client: Callable[[], Client], deployment: str, build: str) -> None:

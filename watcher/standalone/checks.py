@@ -34,7 +34,8 @@ async def check_prepared(
     namespace = settings.operator_namespace
     await _wait_for_cluster(cluster, namespace)
     missing = []
-    with suppress(ClusterError):  # the product's role cannot read every namespace
+    # Skip this check if the request fails, because the operator's role cannot read every namespace.
+    with suppress(ClusterError):
         if await cluster.get(NAMESPACE, None, namespace) is None:
             missing.append(f"the namespace {namespace}")
     orders = [kind for kind in registry.definitions() if kind != CONTROL_PLANE]

@@ -94,7 +94,7 @@ class SoleLeader(Leader):
         return f"waiting for {self._where}, which {self._holder} holds: stop that installation's watchers and workers"
 
     def _may_create(self) -> bool:
-        # The holder of a deleted Lease goes on serving and creates it again, so its term has to run out first.
+        # If the Lease was deleted, its holder keeps reconciling and recreates it, so wait until its term has expired.
         return self._is_free()
 
     def _observe(self, lease: Object) -> None:
@@ -106,7 +106,8 @@ class SoleLeader(Leader):
         if self._holder == self._identity:
             return True
         if self.leading:
-            return False  # another process has served the orders meanwhile
+            # Do not take the Lease back, because another process has reconciled the orders in the meantime.
+            return False
         if not Installation.of(lease).is_run and not self._take_over:
             raise CannotStart(beside_external_message(lease))
         return self._is_free()

@@ -81,7 +81,8 @@ class _Run:
 
     async def until_exit(self) -> None:
         on_stop_signal(self._request_stop)
-        if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # nohup ignores it
+        # Stop on SIGHUP too, unless the process was started with that signal ignored, as under nohup.
+        if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._request_stop)
         code = 0
         try:
@@ -104,8 +105,8 @@ class _Run:
         await self._serve_http()
 
         self._report_step("checking the cluster")
-        # Each part has its own client, so that a Retry-After for one does not stop the others. All are made now,
-        # because the kubeconfig's current context may change during the wait for the Lease.
+        # Each component has its own client, so that a Retry-After for one does not stop the others. Create all clients
+        # now, because the kubeconfig's current context may change while this process waits for the Lease.
         for_worker, for_watcher, for_lease = [await self._connect() for _ in range(3)]
         _log.info("using the cluster at %s", for_worker.connection.transport.server)
         cluster_options = kubeconfig.options(self._options.kubeconfig or settings.kubeconfig, self._options.context)
@@ -116,7 +117,8 @@ class _Run:
         await worker_checks.check_cluster(for_worker, settings, self._registry(planes=True))
 
         leader = await self._take_lease(for_lease)
-        if leader.has_waited:  # CobaltCore may have started meanwhile
+        # Repeat the check, because CobaltCore may have started while this process waited for the Lease.
+        if leader.has_waited:
             await worker_checks.check_cluster(for_worker, settings, self._registry(planes=True))
 
         self._report_step("starting Temporal")

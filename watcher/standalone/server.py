@@ -47,12 +47,14 @@ _GET_IT = (
 _CONFIGURATION = {
     "matching.enableFairness": "true",
     "system.enableActivityEagerExecution": "true",
-    # Partitions spread a task queue over servers. In one process they only forward polls and tasks to each other.
+    # Use one partition per task queue. In a single server process, more partitions would only forward polls and tasks
+    # to each other.
     "matching.numTaskqueueReadPartitions": "1",
     "matching.numTaskqueueWritePartitions": "1",
-    # Otherwise the server reports its version and its usage to its makers.
+    # Disable the version check, which would send the server's version and usage data to Temporal's vendor.
     "frontend.enableServerVersionCheck": "false",
-    # Nothing uses the HTTP API, and a web page could reach it by DNS rebinding. No browser sends this Host header.
+    # Block the unused HTTP API, which a web page could reach by DNS rebinding, by allowing only a Host header that no
+    # browser sends.
     "frontend.httpAllowedHosts": '["closed.invalid"]',
 }
 
@@ -139,7 +141,8 @@ class TemporalServer:
     def kill(self) -> None:
         """Kills the server, which has nothing to save, and returns when its ports are free."""
         if self._guard is not None:
-            with suppress(ProcessLookupError, PermissionError):  # macOS refuses a group of ended processes
+            # macOS raises PermissionError if all processes in the group have already exited.
+            with suppress(ProcessLookupError, PermissionError):
                 os.killpg(self._guard.pid, signal.SIGKILL)
         if self._process is not None:
             self._process.wait()

@@ -15,7 +15,8 @@ from workflows.keystone import role_assignment
 
 async def warnings(cluster: Cluster, settings: WorkerSettings) -> list[str]:
     found = []
-    with suppress(ClusterError):  # the other checks report it
+    # Ignore cluster errors here, because the other startup checks report them.
+    with suppress(ClusterError):
         if text := _unserved_planes((await cluster.list(CONTROL_PLANE))["items"], settings):
             found.append(text)
         if settings.backup and not settings.planes_openbao_url and not await _has_store(cluster):

@@ -136,7 +136,7 @@ def kind(known: Sequence[Kind], text: str) -> str:
     word = CONTROL_PLANE.plural if text.lower() in _PLANE_ALIASES else text.lower()
     if word in spellings:
         return spellings[word]
-    # A part of a name, such as `project`, is a better guess than a similar name.
+    # Prefer to suggest a kind that contains the typed word, such as `project`, over one that is spelled similarly.
     containing = [spelling for spelling in spellings if len(word) > 2 and word in spelling]
     near = containing or difflib.get_close_matches(word, spellings)
     hint = f" Did you mean {spellings[near[0]]}?" if near else ""
@@ -204,7 +204,8 @@ def order(
         raise click.UsageError(f"No namespace specified for {kind_name} {place['name']!r}. Add -n NAMESPACE.")
     cluster = agreed("cluster", place["cluster"], cluster_flag)
     if cluster == MANAGEMENT:
-        cluster = ""  # as in a workflow id
+        # Internally, as in workflow IDs, the management cluster has an empty name.
+        cluster = ""
     return OrderName(kind_name, namespace(its_namespace), place["name"], cluster)
 
 
@@ -220,29 +221,37 @@ def _kind_and_place(
     Only the form `A/B` is ambiguous, because A may be a kind or a namespace.
     """
     parts = re.split("[:/]", word, maxsplit=1)
-    if ":" in word or word.count("/") > 1:  # ksuser:shop/owner, ksuser/shop/owner
+    # The forms `ksuser:shop/owner` and `ksuser/shop/owner` always start with the kind.
+    if ":" in word or word.count("/") > 1:
         return parts
 
     first = parts[0].lower()
     is_kind = first in _spellings(known)
     if first in _PLANE_ALIASES and not default_kind:
-        is_kind = True  # but no plane can be rotated, so in `rotate plane/owner` it is a namespace
+        # Read `plane` as a kind, except in `rotate plane/owner`. ControlPlanes cannot be rotated, so there it is a
+        # namespace.
+        is_kind = True
 
-    if len(parts) == 1:  # owner
+    # A single word, such as `owner`, is the order's name.
+    if len(parts) == 1:
         begins_with_kind = False
-    elif namespace_flag:  # ksuser/owner -n shop, but not shop/owner -n shop
+    elif namespace_flag:
+        # With `-n shop`, `ksuser/owner` starts with a kind, while `shop/owner` only repeats the namespace.
         begins_with_kind = parts[0] != namespace_flag
-    else:  # ksuser/owner. If the context has no namespace either, A has to be the namespace
+    else:
+        # `ksuser/owner` starts with a kind only if the kubeconfig context supplies the namespace.
         begins_with_kind = is_kind and bool(context_namespace())
 
     if begins_with_kind:
         return parts
-    if default_kind:  # rotate shop/owner
+    # A command with a default kind lets the user omit the kind, as in `rotate shop/owner`.
+    if default_kind:
         return [default_kind, word]
 
-    # The argument is incomplete. What remains is to choose the error.
+    # The argument is incomplete. If it seems to start with a kind, let `order` report the exact problem: a misspelled
+    # kind, a missing name or a missing namespace.
     if is_kind or difflib.get_close_matches(first, _spellings(known)):
-        return parts  # `order` reports the misspelt kind, the missing name or the missing namespace
+        return parts
     raise click.UsageError(f"No kind specified in {word!r}. Use {FORMS}.")
 
 

@@ -80,7 +80,8 @@ def _is_own(kind: OrderKind, ref: OrderRef, uid: str, secret: Object) -> bool:
     """
     meta = Meta.model_validate(secret["metadata"])
     marks = kind.marks(ref, uid)
-    if (EXTERNAL_SECRET, meta.name) in marks.also:  # External Secrets writes it, so the order's ExternalSecret owns it
+    # If External Secrets writes the Secret, its owner is the order's ExternalSecret and not the order itself.
+    if (EXTERNAL_SECRET, meta.name) in marks.also:
         owners = [(owner.get("kind"), owner.get("name")) for owner in meta.owner_references]
         return (EXTERNAL_SECRET.kind, meta.name) in owners
     return marks.delivered(meta)

@@ -24,7 +24,7 @@ async def connect(kubeconfig: Path | None, context: str | None, *, person: bool 
 
     person  False for a program that serves orders, whose standard error is a log
     """
-    # Slow to import, and `namespace` does not need it.
+    # Import the Kubernetes client only here, because it is slow to load and `namespace` does not need it.
     from activities.clients.kube.clusters import connect_management, connect_trusted
 
     paths = _paths(kubeconfig)
@@ -85,6 +85,7 @@ def _anchored(fields: dict[str, Any], folder: Path) -> dict[str, Any]:
     }
     plugin = resolved.get("exec") or {}
     command = plugin.get("command") or ""
-    if os.sep in command:  # a bare name is looked up in PATH
+    # Resolve the command only if it is a path, because a bare name is looked up in PATH.
+    if os.sep in command:
         resolved["exec"] = {**plugin, "command": str(folder / command)}
     return resolved

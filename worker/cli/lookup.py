@@ -67,7 +67,8 @@ async def similar(reach: CliClients, ref: OrderRef) -> tuple[str, ...]:
 
     async def search(cluster: str) -> None:
         listed = await orders.listed(clusters, kinds, None, cluster)
-        if not listed.answered:  # a tenant may list only its own namespace
+        # Fall back to the order's namespace, because tenants cannot list all namespaces.
+        if not listed.answered:
             listed = await orders.listed(clusters, kinds, ref.namespace, cluster)
         candidates.update(order.ref for order in listed.orders)
 

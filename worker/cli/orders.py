@@ -344,7 +344,7 @@ def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is
         first = unmet[0]
         if ready is None or ready.message in _summaries(unmet):
             return first.reason, first.message
-        # Ready reports a pause, an error or a deletion.
+        # Show both messages, because Ready reports something else: a pause, an error or a deletion.
         return first.reason, f"{ready.message.removesuffix('.')}. {first.message}"
     if ready is None:
         return "-", _NOT_SERVED if is_plane else _NO_STATUS

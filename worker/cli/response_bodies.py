@@ -18,7 +18,8 @@ _TAG = re.compile(r"<[^<>]*>")
 def readable(message: str) -> str:
     """Returns the message with each quoted JSON error or HTML page replaced by its text. Other bodies stay."""
     parts = _BEFORE_BODY.split(message)
-    for number in range(2, len(parts), 2):  # text, separator, body, separator, body, ...
+    # The split returns [text, separator, body, separator, body, ...], so the bodies are at even indexes from 2.
+    for number in range(2, len(parts), 2):
         body = parts[number]
         parts[number] = _of_page(body) if body.startswith("<") else _of_error(body)
     return "".join(parts)

@@ -41,7 +41,8 @@ def credential_of(status: Object) -> CredentialDates | None:
     """Returns the credential's dates. Kinds name them differently, and a KeystoneService has them under `account`."""
     fields = {**status, **(status.get("account") or {})}
     if "credentialID" in (fields.get("applicationCredential") or {}):
-        fields = fields["applicationCredential"]  # the service uses that instead of its password
+        # This KeystoneService uses an application credential, so report its dates instead of the password's.
+        fields = fields["applicationCredential"]
     values = {key: next(filter(None, map(fields.get, names)), None) for key, names in _CREDENTIAL_FIELDS.items()}
     return CredentialDates.model_validate(values) if any(values.values()) else None
 
@@ -65,7 +66,8 @@ def waits_for_rotation(order: Order, kind: OrderKind) -> bool:
 
 def expiry_of_order(order: Order, kind: OrderKind) -> Expiry | None:
     """Returns the expiry of the order's delivered credential, or None if there is none to announce."""
-    from workflows.delivery.expiry import expiry_of  # it imports the declarations, which `wait` does not need
+    # Import this only here, because it loads the kind declarations, which the `wait` command does not need.
+    from workflows.delivery.expiry import expiry_of
 
     return expiry_of(kind, order.spec, order.status, deleted=order.deleting is not None)
 

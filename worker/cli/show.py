@@ -30,7 +30,7 @@ _NARROWEST_TEXT = 30
 _COLOURS = {"ok": "green", "warn": "yellow", "fail": "red", "skip": "dim", "True": "green", "False": "yellow"}
 
 _QUOTED_COMMAND = r"`[^`]*`"
-# For example "To have it replaced: kubectl label secret x a=b". It ends with its clause.
+# Matches an unquoted command up to the end of its clause, as in "To have it replaced: kubectl label secret x a=b".
 _BARE_COMMAND = (
     r"(?:^|(?<=[:;>] )|(?<=\()|(?<=run )|(?<=then )|(?<=with ))"
     r"(?:kubectl|c5c3-orders|openstack|bao|rabbitmqctl|temporal|ALTER) .*?(?=[.,;] | \(|\)(?:[.,; ]|$)|$)"
@@ -55,7 +55,8 @@ def console(*, uncut: bool = False) -> Console:
     if columns.isdigit() and not uncut:
         width = int(columns)
     elif sys.stdout.isatty() and not uncut:
-        width = None  # rich asks the terminal
+        # With None, rich detects the width of the terminal.
+        width = None
     return Console(width=width, highlight=False, markup=False, emoji=False, soft_wrap=True)
 
 
@@ -94,7 +95,7 @@ def table(out: Console, rows: Sequence[Row]) -> None:
         first.rstrip()
         out.print(first, soft_wrap=True)
         for line in lines:
-            # A long command moves to the left if it then fits on the line.
+            # Reduce the indentation of a long command, so that it fits on one line if possible.
             blanks = indent if indent + len(line) <= out.width else max(min(_INDENT, out.width - len(line)), 0)
             out.print(Text.assemble(" " * blanks, line), soft_wrap=True)
 

@@ -62,9 +62,10 @@ class MainGroup(OrderedGroup):
             _write_commands(formatter, title, commands)
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
-        # A usage error is reported before click has parsed `-o json`, `-ojson`, `-Ao json` or `--output=json`.
+        # Detect JSON output (`-o json`, `-ojson`, `-Ao json`, `--output=json`) here, because a usage error can occur
+        # before click has parsed that option.
         ctx.meta["json"] = bool(re.search(r" (-[Aw]*o[ =]?|--output[ =])json ", f" {' '.join(args)} "))
-        # kubectl reads `-n=shop` as `shop`, and click would read it as `=shop`.
+        # Remove the `=` from `-n=shop` as kubectl does, because click would read the value as `=shop`.
         args = [re.sub("^(-[no])=(?=.)", r"\1", arg) for arg in args]
         with self._reported(ctx):
             return super().parse_args(ctx, _command_first(args))
@@ -100,7 +101,8 @@ def _command_first(args: list[str]) -> list[str]:
     flags = tuple(flag for option in (*COMMON, *PLACE, output()) for flag in option.opts)
     start = 0
     while start < len(args) and args[start].startswith(flags):
-        start += 2 if args[start] in flags else 1  # the value is the next argument, or is attached
+        # Skip two arguments for `-n shop`, and one if the value is attached, as in `-nshop`.
+        start += 2 if args[start] in flags else 1
     if start >= len(args):
         return []
     end = start + 2 if args[start] in _GROUPS else start + 1
@@ -148,9 +150,11 @@ def complete_order(ctx: Context, param: Parameter, typed: str) -> list[str]:
     earlier = ctx.params.get("args") or ()
     if len(earlier) > 1:
         return []
-    if earlier:  # ksuser ow<Tab>
+    # If the kind is a separate argument, as in `ksuser ow<Tab>`, complete only the name.
+    if earlier:
         candidates = _order_names(ctx, earlier[0])
-    elif "/" in typed:  # ksuser/ow<Tab>
+    elif "/" in typed:
+        # The kind is part of this argument, as in `ksuser/ow<Tab>`, so the candidates must include it.
         kind = typed.partition("/")[0]
         candidates = [f"{kind}/{name}" for name in _order_names(ctx, kind)]
     else:

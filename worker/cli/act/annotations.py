@@ -85,7 +85,8 @@ class SelectedOrder:
         if after == self.annotations:
             return True
         body = {**self.raw, "metadata": {**self.raw["metadata"], "annotations": after}}
-        try:  # a target cluster's registration may update orders, but not patch them
+        # Use an update, because the credential for a target cluster has no permission to patch orders.
+        try:
             self.raw = await self._cluster.update(self.kind.resource, body)
         except Conflict:
             await self._read_again()

@@ -72,7 +72,8 @@ def _warn_of_expiry(subject: SelectedOrder) -> None:
 
 
 async def _warn_of_paused_plane(reach: CliClients, namespace: str, name: str) -> None:
-    with suppress(ClusterError):  # a tenant may not read the plane
+    # Skip the warning if the read fails, because tenants have no permission to read the ControlPlane.
+    with suppress(ClusterError):
         plane = await (await reach.clusters()).management.get(CONTROL_PLANE, namespace, name)
         if plane and is_paused(plane["metadata"].get("annotations")):
             complain(f"ControlPlane {namespace}/{name} also has the annotation {PAUSED}, so the order stays paused")

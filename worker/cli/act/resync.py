@@ -149,7 +149,8 @@ def _described(subject: SelectedOrder) -> Described:
     note = ""
     ready = find(conditions, READY)
     if ready and ready.status != "True" and not any(verdict.message in ready.message for verdict in verdicts):
-        note = ready.message  # a pause, an error or a deletion
+        # Show the Ready message too, because it reports something else: a pause, an error or a deletion.
+        note = ready.message
     return Described(order=subject.ref.workflow_id, phase=phase, verdicts=verdicts, ready=order.ready, note=note)
 
 
@@ -165,7 +166,8 @@ async def _with_detail(reach: CliClients, from_status: Described) -> Described:
             handle = (await reach.temporal()).get_workflow_handle(from_status.order)
             from_run: Described = await handle.query("describe", result_type=Described)
         reported = {(verdict.type, verdict.message) for verdict in from_status.verdicts}
-        # A run with other verdicts has gone on, or belongs to another installation.
+        # Use the workflow's details only if its verdicts match the status. Otherwise, it has reconciled again since, or
+        # belongs to another installation.
         agrees = all((verdict.type, verdict.message) in reported for verdict in from_run.verdicts)
         if agrees and from_run.phase == from_status.phase:
             detail = {field: getattr(from_run, field) for field in ("verdicts", "left", "next_look_seconds")}

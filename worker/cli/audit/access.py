@@ -108,12 +108,13 @@ def _ordered_roles(
                 text = f"{_actor(grant, state)} has {_role_and_place(grant, state)}"
                 yield not_revoked(owned, text, _command("remove", grant))
             continue
-        # A grant that K-ORC is still working on is no finding, because the order reports that wait itself.
+        # Do not report a grant that K-ORC is still working on, because the order's status already shows that.
         if grant in granted or not korc.up_to_date(owned.child):
             continue
         lost_user = grant.actor == "user" and grant.actor_id not in state.rows["user"]
         if lost_user or grant.scope_id not in state.rows["project"]:
-            continue  # the missing user or project is the finding
+            # Skip the grant, because the audit already reports its missing user or project.
+            continue
         if state.is_gone(grant.actor, grant.actor_id) or state.is_gone("role", grant.role_id):
             text = f"{_actor(grant, state)} or {_role_and_place(grant, state)} is not in Keystone"
             remedy = f"To see which one is missing and what to do: c5c3-orders resync {owned.ref.workflow_id}"
@@ -133,7 +134,8 @@ def _ordered_credentials(
             continue
         rows = state.credentials.get(_user_of(owned, ids))
         if rows is None:
-            continue  # its user is missing, or was not read
+            # The credential cannot be checked, because its user is missing from Keystone or was not read.
+            continue
         exists = any(row["id"] == child.status.id for row in rows)
         named = f"application credential {child.metadata.name!r} ({child.status.id})"
         if lockout := inventory.lockout_of(owned.order):
@@ -142,7 +144,8 @@ def _ordered_credentials(
                 yield not_revoked(owned, f"{named} still exists in Keystone", remedy)
             continue
         live = live_credential_id(owned.order.status)
-        if not exists and child.status.id == live:  # an earlier generation is not needed any more
+        # Report only the current credential as missing, because previous ones are no longer needed.
+        if not exists and child.status.id == live:
             remedy = f"c5c3-orders rotate --now {owned.ref.workflow_id}"
             yield owned.finding(Problem.MISSING, f"{named} is not in Keystone", remedy, confirmable=True)
 
@@ -152,7 +155,7 @@ def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Gra
 
     K-ORC mistakes such a grant for the ordered one. See `workflows.keystone.teardown.inherited_role`.
     """
-    # Children in deletion count too, because such a grant blocks their deletion.
+    # Include children that are being deleted, because an inherited grant blocks their deletion.
     children = [owned for owned in inventory.children if owned.order and owned.order.control_plane == plane.key]
     ids = _ids(children)
     mistaken = {}
@@ -162,7 +165,7 @@ def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Gra
             continue
         actor = "group" if "groupRef" in declared else "user"
         kind = kinds.KORC_KEYSTONE_GROUP if actor == "group" else kinds.KORC_USER
-        # The references are resolved here, because K-ORC drops the ids from the status once it has two matches.
+        # Resolve the IDs from the spec's references, because K-ORC removes them from the status when two grants match.
         grant = Grant(
             role_id=ids.get((kinds.KORC_ROLE, declared.get("roleRef", "")), ""),
             actor=actor,
@@ -190,7 +193,8 @@ def _unordered_role(
 ) -> Iterator[AuditFinding]:
     """Reports a grant that no order has asked for, but only if an order has made its user or its project."""
     owned = own["user"].get(grant.actor_id) or own["project"].get(grant.scope_id)
-    if owned is None or state.is_gone(grant.scope, grant.scope_id):  # Keystone may keep the row of a deleted project
+    # Also skip grants on a deleted project, which Keystone may still list.
+    if owned is None or state.is_gone(grant.scope, grant.scope_id):
         return
     text = f"{_actor(grant, state)} has {_role_and_place(grant, state)}"
     yield owned.finding(Problem.UNORDERED, text, f"If that is not intended: {_command('remove', grant)}")
@@ -205,7 +209,8 @@ def _unordered_logins(
     """
     credentials = [owned for owned in children if owned.child.kind == kinds.KORC_APPLICATION_CREDENTIAL]
     ordered = {owned.child.status.id for owned in credentials}
-    # A restored child has no id until K-ORC can log in as the user, and finds its credential by the name.
+    # Also match credentials by name, because a child that was restored from a backup has no ID until K-ORC can log in
+    # as its user and find the credential.
     ids = _ids(children)
     sought = {(_user_of(each, ids), adoption.name_of(each.child)) for each in credentials if not each.child.status.id}
     for id_, owned in users.items():
@@ -217,7 +222,7 @@ def _unordered_logins(
         for row in state.credentials.get(id_, ()):
             if row["id"] not in ordered and (id_, row["name"]) not in sought:
                 text = f"{named} has the application credential {row['name']!r}"
-                # `openstack` deletes only the credentials of the user that is logged in.
+                # Suggest curl, because `openstack` can only delete the credentials of the user who is logged in.
                 url = f"{state.url}/users/{id_}/application_credentials/{row['id']}"
                 remedy = f"{_DELETE} ({login.PRIVATE_CA}): {login.curl('DELETE', url)}"
                 yield owned.finding(Problem.UNORDERED, text, remedy)

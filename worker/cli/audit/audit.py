@@ -129,19 +129,21 @@ class _Audit:
         """
         inventory = await read_inventory(self.clusters, self.registry)
         first = await _run_all(self._comparisons(inventory, None))
-        # A refused login has no finding, so it is never repeated.
+        # Repeat only comparisons that had findings. A rejected credential causes none, so it is never tried twice.
         doubtful = {name: set(result.findings) for name, result in first.items() if result.findings}
         if not doubtful:
             return inventory, first
 
-        del inventory  # two inventories would double the memory
+        # Free the first inventory before reading the second, because keeping both would double the memory use.
+        del inventory
         await asyncio.sleep(CONFIRM_SECONDS)
         inventory = await read_inventory(self.clusters, self.registry)
         suspects = {finding.order for findings in doubtful.values() for finding in findings}
         comparisons = self._comparisons(inventory, suspects)
         second = await _run_all({name: comparison for name, comparison in comparisons.items() if name in doubtful})
         for name, earlier in doubtful.items():
-            again = second.get(name, ComparisonResult())  # a plane may have been deleted
+            # The second result is missing if the ControlPlane was deleted between the two passes.
+            again = second.get(name, ComparisonResult())
             first[name].findings = [finding for finding in again.findings if finding in earlier]
             first[name].errors += [error for error in again.errors if error not in first[name].errors]
         return inventory, first
@@ -150,7 +152,8 @@ class _Audit:
         self, inventory: Inventory, suspects: Collection[str] | None
     ) -> dict[str, Callable[[], Awaitable[ComparisonResult]]]:
         planes = _selected(inventory.planes, self.plane, one=self.cloud is not None)
-        in_turn = asyncio.Lock()  # planes may share a Keystone
+        # Audit one ControlPlane at a time, because several may share the same Keystone.
+        in_turn = asyncio.Lock()
 
         async def in_keystone(plane: ControlPlane) -> ComparisonResult:
             async with in_turn:
@@ -183,7 +186,7 @@ class _Audit:
         if bao is None:
             return ComparisonResult(skipped=["OpenBao was not audited: set BAO_ADDR and BAO_TOKEN"])
         if inventory.unread:
-            # The role and the backup of an order that was not listed would look left over.
+            # Skip OpenBao, because the role and the backup of an unread order would be reported as orphaned.
             return ComparisonResult(errors=["OpenBao was not audited, because some orders could not be read"])
         return await openbao.compared(bao, self.clusters.management, planes, inventory, self.registry)
 
@@ -203,7 +206,8 @@ class _Audit:
                 raise CommandError(
                     "Keystone was not audited, because the admin credential is not ready: pass one with --os-cloud"
                 )
-            return ComparisonResult()  # a plane that is not ready and has no resources may have no Keystone at all
+            # Report no error, because an unready ControlPlane without resources may have no Keystone at all.
+            return ComparisonResult()
         management = self.clusters.management
         record = await stored_credential.record_of(management, plane)
         if record is not None:

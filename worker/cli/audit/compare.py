@@ -163,7 +163,8 @@ def _missing(noun: str, owned: OwnedChild, state: KeystoneState, if_missing: str
         if_missing += " If you recreate the project, it gets a new ID, so allow it again in the ControlPlane."
     if noun != "endpoint":
         yield owned.finding(Problem.MISSING, text, if_missing, confirmable=True)
-    elif owned.child.status.resource.get("serviceID") in state.rows["service"]:  # a missing service is one finding
+    elif owned.child.status.resource.get("serviceID") in state.rows["service"]:
+        # Report a missing endpoint only if its service exists, because a missing service has its own finding.
         yield owned.finding(Problem.MISSING, text, command_to_recreate(owned.child), confirmable=True)
 
 
@@ -185,7 +186,8 @@ def _enabled_or_not(
             remedy = f"openstack {noun} set --disable {owned.child.status.id}"
             yield access.not_revoked(owned, f"{_named(noun, owned)} is enabled", remedy)
         return
-    if enabled or inventory.is_disabled_by_lockout(row["id"]):  # another namespace may use that project too
+    # Do not report a project that `revoke` disabled, even if it did so for another namespace that shares the project.
+    if enabled or inventory.is_disabled_by_lockout(row["id"]):
         return
     text = f"{_named(noun, owned)} is disabled"
     command = f"openstack {noun} set --enable {owned.child.status.id}"
@@ -198,9 +200,11 @@ def _enabled_or_not(
 
 def _changed(noun: str, owned: OwnedChild, row: Row) -> Iterator[AuditFinding]:
     if not korc.up_to_date(owned.child):
-        return  # the order reports that K-ORC has yet to apply a change
+        # Skip the comparison while K-ORC is still applying a change, because the order's status already shows that.
+        return
     expected = record.expected(owned.child, region="")
-    expected.pop("region", None)  # `_endpoints` checks it
+    # Ignore the region here, because `_endpoints` checks it.
+    expected.pop("region", None)
     for field, value in expected.items():
         actual = row.get(_KEYSTONE_FIELDS.get(field, field))
         if str(actual or "").strip() != value.strip():
@@ -230,9 +234,10 @@ def _endpoints(
             remedy = f"openstack endpoint set --region {quote(plane.region)} {id_}"
             if "regionRef" in _declared(endpoint):
                 yield endpoint.finding(Problem.OUTSIDE_REGION, text, remedy, confirmable=True)
-            else:  # K-ORC 2.6 cannot set a region
+            else:
+                # The endpoint declares no region, which K-ORC 2.6 cannot set, so report only a note.
                 yield endpoint.note(Problem.OUTSIDE_REGION, text, remedy)
-        # An administrator's endpoints for other regions are a usual layout.
+        # Ignore endpoints in other regions, because administrators commonly add those manually.
         if service and id_ not in of_all_planes["endpoint"] and region in (None, plane.region):
             text = f"service {adoption.name_of(service.child)!r} has the {row['interface']} endpoint {row['url']!r}"
             remedy = f"If that is not intended: openstack endpoint delete {id_}"

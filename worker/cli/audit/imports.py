@@ -31,7 +31,8 @@ def projects(children: Sequence[OwnedChild]) -> Iterator[OwnedChild]:
         if child.kind != kinds.KORC_PROJECT or not child.spec.get("import") or not child.status.id:
             continue
         prefix = REGISTRY[owned.ref.kind].marks(owned.ref, "").prefix
-        if child.metadata.name == f"{prefix}project":  # not a probe
+        # Match the exact name to exclude the order's probes, which also import projects.
+        if child.metadata.name == f"{prefix}project":
             yield owned
 
 
@@ -51,7 +52,8 @@ def by_name(children: Sequence[OwnedChild]) -> Iterator[tuple[str, OwnedChild]]:
     """Yields each import of a role, group or domain that has found its name, with the noun."""
     for owned in children:
         if is_existing_project(owned):
-            continue  # `moved_project` compares its domain
+            # Skip the imports for an existing project, because `moved_project` checks whether its domain was renamed.
+            continue
         if owned.child.kind in BY_NAME and owned.child.status.id and korc.import_filter(owned.child).get("name"):
             yield BY_NAME[owned.child.kind], owned
 
@@ -62,7 +64,7 @@ def renamed(children: Sequence[OwnedChild], state: KeystoneState) -> Iterator[Au
         id_ = owned.child.status.id
         ordered = korc.import_filter(owned.child)["name"]
         actual = state.names.get((noun, id_))
-        # A deleted one is reported as a missing grant.
+        # Skip a deleted resource (`actual` is None), because the audit reports it as a missing grant.
         if actual is None or _is_same(actual, ordered):
             continue
         text = f"{noun} {ordered!r} ({id_}) was renamed to {actual!r}"
@@ -87,7 +89,8 @@ def moved_project(plane: ControlPlane, owned: OwnedChild, row: Row, state: Keyst
     spec = KeystoneProjectSpec.model_validate(owned.order.spec)
     name = spec.effective_name(owned.ref.name)
     domain = spec.effective_domain(plane.admin_domain)
-    actual_domain = state.names.get(("domain", row["domain_id"])) or domain  # a failed read is an error already
+    # If the domain could not be read, assume that it is unchanged. The audit has already recorded that error.
+    actual_domain = state.names.get(("domain", row["domain_id"])) or domain
     if _is_same(row["name"], name) and _is_same(actual_domain, domain):
         return
     text = f"project {name!r} of domain {domain!r} ({row['id']}) is now {row['name']!r} of domain {actual_domain!r}"

@@ -126,7 +126,7 @@ def read(cloud: AdminCloud, wanted: ResourcesToRead, keystone_id: str = "") -> K
     lists = KeystoneLister(session, cloud.auth_url)
     try:
         if keystone_id and lists.one("role", keystone_id) is None:
-            # Everything would be reported as missing.
+            # Stop here, because an audit of the wrong Keystone would report every resource as missing.
             raise CommandError(
                 f"{cloud.auth_url} is not the ControlPlane's Keystone, or a gateway responded instead: the role"
                 f" {keystone_id} that identifies that Keystone was not found. Nothing was audited"
@@ -158,7 +158,7 @@ def read_state(lists: KeystoneLister, wanted: ResourcesToRead, *, has_password: 
     with _noting(state, "the groups of ordered users"):
         state.groups = _groups(lists, users, grants)
     with _noting(state, "application credentials"):
-        # Keystone has no list of all users' application credentials.
+        # Send one request per user, because Keystone cannot list the application credentials of all users.
         state.credentials = for_each(users, partial(lists.below, "user", collection="application_credentials"))
     with _noting(state, "trusts", needs_password=not has_password):
         state.trusts = _trusts(lists)
@@ -184,13 +184,14 @@ def _rows(lists: KeystoneLister, noun: str, wanted: ResourcesToRead, errors: lis
     rows = _listed(lists, noun, errors)
     domains = {row.get("domain_id") for row in rows.values()}
     for id_ in wanted.ids[noun]:
-        # Only a request for the id shows that a resource is missing.
+        # The list may be incomplete, so request a resource by its ID before treating it as missing.
         row = None if id_ in rows else lists.one(noun, id_)
         if row is None:
             continue
         rows[id_] = row
         if noun == "user" and row["domain_id"] not in domains:
-            # With domain-specific drivers, the list has only the users of the login's domain.
+            # List this user's domain too. With domain-specific drivers, Keystone lists only the caller's domain by
+            # default.
             domains.add(row["domain_id"])
             rows.update(_listed(lists, noun, errors, domain_id=row["domain_id"]))
     return rows
@@ -203,7 +204,8 @@ def _listed(lists: KeystoneLister, noun: str, errors: list[str], **filters: str)
     except ListTruncated as cut:
         rows = cut.rows
         in_ldap = noun == "user" and not any(login.is_in_database(row["id"]) for row in rows)
-        if not in_ldap:  # no order makes a user there
+        # A truncated list of LDAP users is not an error, because orders never create users in LDAP.
+        if not in_ldap:
             errors.append(str(cut))
     return {row["id"]: row for row in rows}
 
@@ -224,7 +226,8 @@ def _trustee_ids(lists: KeystoneLister, users: Collection[str], state: KeystoneS
     ids = set()
     for user in users:
         namesakes = [id_ for id_, row in state.rows["user"].items() if row["name"].lower() == user.lower()]
-        if user and lists.one("user", user):  # an id comes first, because a tenant can choose it as a user's name
+        # Try the value as an ID first, because a tenant could name its own user after another user's ID.
+        if user and lists.one("user", user):
             ids.add(user)
         elif len(namesakes) == 1:
             ids.update(namesakes)
@@ -276,13 +279,16 @@ def _groups(lists: KeystoneLister, users: Sequence[str], grants: Sequence[Grant]
     """
     try:
         groups = {row["id"]: row for row in lists.all("/groups")}
-        # With domain-specific drivers, the list lacks the groups of other domains. Those with a role are known anyway.
+        # Add the groups that have a role, because with domain-specific drivers, Keystone omits other domains' groups
+        # from the list.
         ids = groups.keys() | {grant.actor_id for grant in grants if grant.actor == "group"}
-        ids = set(filter(login.is_in_database, ids))  # a group in LDAP has only members in LDAP
+        # Skip LDAP groups, because they contain only LDAP users, which orders never create.
+        ids = set(filter(login.is_in_database, ids))
         if len(ids) < len(users):
             return _by_members(lists, ids, groups)
     except ListTruncated:
-        pass  # a user's own list is shorter
+        # Fall back to listing each user's groups, because those lists are shorter.
+        pass
     return for_each(users, partial(lists.below, "user", collection="groups"))
 
 
@@ -291,7 +297,8 @@ def _by_members(lists: KeystoneLister, ids: Collection[str], groups: Mapping[str
     for id_, members in for_each(ids, partial(lists.below, "group", collection="users")).items():
         group = groups.get(id_) or lists.one("group", id_)
         if group is None:
-            continue  # deleted meanwhile
+            # The group was deleted after its members were listed.
+            continue
         for member in members:
             by_user[member["id"]].append(group)
     return by_user
@@ -308,7 +315,8 @@ def _trusts(lists: KeystoneLister) -> dict[str, list[Row]]:
 
 def _keys(lists: KeystoneLister, users: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
     """Returns type and id of EC2 and TOTP credentials by user. The secrets in the responses are dropped."""
-    # A login that may not read them gets an empty list of all credentials, but a 403 for this one.
+    # This request only tests the permission. Without the permission it fails with 403, whereas `/credentials` would
+    # silently return an empty list.
     lists.all(f"/users/{users[0]}/credentials/OS-EC2", key="credentials")
     try:
         rows = lists.all("/credentials")
@@ -317,7 +325,8 @@ def _keys(lists: KeystoneLister, users: Sequence[str]) -> dict[str, list[tuple[s
         rows = [row for listed in of_users.values() for row in listed]
     by_user = defaultdict[str, list[tuple[str, str]]](list)
     for row in rows:
-        type_ = keystone_name_key(row["type"])  # a login finds its credential by the database's loose comparison
+        # Normalize the type, because Keystone's database also matches variants such as `EC2` during authentication.
+        type_ = keystone_name_key(row["type"])
         if type_ in _LOGIN_TYPES:
             by_user[row["user_id"]].append((type_, row["id"]))
     return by_user

@@ -132,7 +132,7 @@ def _roles(
             )
     prefixes = tuple(f"order.{plane.namespace}." for plane in planes)
     for role in sorted(roles - ordered):
-        # An order also has short-lived roles, named like its own with a suffix.
+        # Do not report an order's short-lived roles, whose names are that of its main role plus a suffix.
         if role.startswith(prefixes) and role.rpartition("-")[0] not in ordered:
             # Without -sync, OpenBao only queues the revocation, so a failure would go unnoticed.
             command = f"bao lease revoke -sync -prefix {ENGINE}/creds/{role}/ && bao delete {ENGINE}/roles/{role}"
@@ -153,7 +153,7 @@ def _mounts(planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores
         name = plane.store_ref["name"]
         of_plane = stores.get((kind, "" if kind == CLUSTER_SECRET_STORE.kind else plane.namespace, name))
         for namespace in namespaces:
-            # A deleted namespace has lost its store, but may have left backups.
+            # Fall back to the ControlPlane's store, because a deleted namespace has no store but may have left backups.
             if mount := stores.get((kind, namespace, name), of_plane):
                 mounts[namespace] = mount
     return mounts
@@ -165,7 +165,7 @@ def _stored(bao: hvac.Client, mounts: Mapping[str, KeyValueMount]) -> dict[str, 
     folders = {}
     for namespace, mount in mounts.items():
         for top, inner in _FOLDERS.items():
-            # The first list saves one for each of a plane's thousands of namespaces.
+            # Check the cached list of the parent folder first, to avoid a request for each of thousands of namespaces.
             if f"{namespace}/" in keys(mount.listing(top)):
                 for order in keys(mount.listing(f"{top}/{namespace}")):
                     folders[f"{top}/{namespace}/{order}{inner}"] = mount
@@ -196,7 +196,8 @@ def _backups(
     plane_keys = {plane.key for plane in planes}
     for key, owned in pushed.items():
         meta = owned.child.metadata
-        if key in stored or meta.namespace not in mounts:  # a store of another provider keeps it elsewhere
+        # A namespace has no mount if its store uses another provider, so its backups are not expected in OpenBao.
+        if key in stored or meta.namespace not in mounts:
             continue
         if owned.order and owned.order.control_plane in plane_keys and inventory.is_serving(owned.order):
             remedy = command_to_recreate(owned.child)

@@ -34,7 +34,8 @@ def due(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collecti
         if order.control_plane not in planes or order.cluster in unread_clusters:
             continue
         if order.deleting or inventory.lockout_of(order):
-            continue  # it would not ask Keystone
+            # Skip deleted and revoked orders, because their resync would not check Keystone.
+            continue
         if rejected_password.is_reported(order.status):
             continue
         if order.ref.workflow_id in with_finding or has_finding(order.status):

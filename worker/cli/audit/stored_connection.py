@@ -13,7 +13,7 @@ from fnmatch import fnmatchcase
 from typing import Any, Self
 from urllib.parse import parse_qsl
 
-# The first part is greedy, because a password may contain any character.
+# The pattern before `@` is greedy, because the password in the URL may contain any character.
 _URL = re.compile(r"(?:.*@)?tcp\((?P<address>[\w.:\[\]-]+)\)/[^?/]*(?:\?(?P<query>.*))?", re.DOTALL)
 
 
@@ -52,7 +52,8 @@ class Connection:
         return cls(
             address=url["address"],
             parameters=dict(parse_qsl(url["query"] or "")),
-            keeps_idle_sessions=int(body.get("max_idle_connections") or 0) >= 0,  # `bao write` stores a string
+            # Convert to int, because `bao write` stores the value as a string.
+            keeps_idle_sessions=int(body.get("max_idle_connections") or 0) >= 0,
             certificates=frozenset(re.findall(r"-----BEGINCERTIFICATE-----([^-]+)", bundle)),
             server_name=body.get("tls_server_name") or "",
             username=body.get("username") or "",

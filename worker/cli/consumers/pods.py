@@ -73,7 +73,7 @@ def _owner(meta: Object) -> Owner:
     controller = next((each for each in meta.get("ownerReferences", ()) if each.get("controller")), None)
     if controller is None:
         return Owner(POD.api_version, POD.kind, meta["name"])
-    # A Deployment names each of its ReplicaSets after itself and the hash in this label.
+    # Derive the Deployment's name from the ReplicaSet's, which is `<deployment>-<pod-template-hash>`.
     deployment, _, suffix = controller["name"].rpartition("-")
     if controller["kind"] == "ReplicaSet" and suffix == meta.get("labels", {}).get("pod-template-hash"):
         return Owner(controller["apiVersion"], "Deployment", deployment)

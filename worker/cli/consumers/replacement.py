@@ -30,12 +30,13 @@ def replaced_at(order: Order) -> datetime | None:
     application = _application_credential(order)
     account = order.spec.get("account")
     if account and application.previous_delete_at and not application.id:
-        # The service has switched back to its password, which started the grace period.
+        # The service switched from an application credential back to its password when the grace period started.
         return application.previous_delete_at - Schedule.model_validate(account.get("rotation") or {}).grace_period
     dates = credential_of(order.status)
     if dates is None:
         return None
-    # A first credential can only have replaced that of a deleted order with the same name.
+    # For the first credential, use the order's creation time: it can only have replaced the credential of a deleted
+    # order with the same name.
     return order.created if dates.generation == 1 else dates.last_rotation
 
 
@@ -47,7 +48,8 @@ def deadline(order: Order, kind: OrderKind, started: datetime) -> Deadline:
         return Deadline(grace_ends, f"can stop working at {dated(grace_ends)} or earlier, but {_WHILE_CONNECTED}")
     if order.status.get(CONNECTED_USERS):
         return Deadline(None, f"is past its grace period, but {_WHILE_CONNECTED}")
-    return _until(_application_credential(order).previous_delete_at)  # a password has no grace period
+    # For a password, `previous_delete_at` is None, because passwords have no grace period.
+    return _until(_application_credential(order).previous_delete_at)
 
 
 def _of_lease(order: Order, kind: OrderKind, issued: datetime, started: datetime) -> Deadline:

@@ -72,8 +72,8 @@ async def _stale(cluster: Cluster, order: Order, consumers: Sequence[Consumer]) 
     older = [consumer for consumer in consumers if replaced and consumer.started < replaced]
     if not older:
         return []
-    # The status has a new date before the credential is delivered, and after a restore. A restart would not help a
-    # container that started after the last write to the Secret.
+    # The rotation time in the status can be newer than the Secret, before delivery or after a restore. Skip containers
+    # that started after the Secret was last written, because a restart would not help them.
     written = await _last_write(cluster, order)
     return [consumer for consumer in older if written is None or consumer.started < written]
 
@@ -108,7 +108,8 @@ def _restart(owner: Owner, namespace: str, cluster_options: Sequence[str]) -> st
     if owner.api_version == "apps/v1" and owner.kind in _ROLLED_OUT:
         target = f"{owner.kind.lower()}/{owner.name}"
         return shlex.join(["kubectl", *cluster_options, "-n", namespace, "rollout", "restart", target])
-    # No command deletes these pods, because a Job would lose its work, and a bare pod would not come back.
+    # Do not suggest a command that deletes these pods, because a Job would lose its work, and a bare pod would not be
+    # recreated.
     if owner.kind == "Job":
         return "run the Job again if it cannot finish in time"
     if owner.kind == pods.POD.kind:

@@ -24,7 +24,8 @@ _PATIENCE = timedelta(minutes=2)
 
 async def is_tenant(reach: CliClients) -> bool:
     """True if the caller may read neither the ControlPlanes nor the watcher's Lease."""
-    with suppress(Exception):  # the checks of the cluster report it
+    # Ignore errors here, because the management cluster checks report them.
+    with suppress(Exception):
         cluster = (await reach.clusters()).management
         for kind, namespace in ((CONTROL_PLANE, None), (LEASE, reach.settings.operator_namespace)):
             try:

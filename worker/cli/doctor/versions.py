@@ -103,7 +103,8 @@ async def of_workloads(cluster: Cluster) -> list[Check]:
 
 
 def _drift_detection(workload: workloads.Workload) -> list[Check]:
-    periods = _RESYNC_PERIOD.findall(workload.command_line)  # the last one counts
+    # If the flag is repeated, K-ORC uses its last value.
+    periods = _RESYNC_PERIOD.findall(workload.command_line)
     if workload.image != workloads.KORC_IMAGE or not periods or _ZERO.fullmatch(periods[-1]):
         return []
     fact = (

@@ -94,7 +94,8 @@ def _is_fetched_secret(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) 
 
 async def _list(place: SearchScope, kind: Kind, marks: OwnershipMarks, gaps: MissingSections) -> list[Object]:
     if place.labelled and any(len(value) > LABEL_LIMIT for value in marks.labels.values()):
-        return []  # no object can carry such a label, and the API server refuses it in a selector
+        # No object can have a label this long, and the API server would reject it in a selector.
+        return []
     labels = marks.labels if place.labelled else None
     where = f"namespace {place.namespace}" if place.namespace else "other namespaces"
     with gaps.reading(f"children in {where}", own_login=not place.cluster.name), suppress(NotServed):
@@ -141,7 +142,8 @@ def _state(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
     ready = find(child.status.conditions, "Ready")
     if ready is None:
         if not kind.group or kind == VAULT_DYNAMIC_SECRET:
-            return "there", ""  # these kinds have no status
+            # Core kinds and VaultDynamicSecrets have no status, so only report that the object exists.
+            return "there", ""
         return "waiting", "its controller has not reported a status yet"
     if ready.status == "True":
         return "ready", ""

@@ -98,7 +98,7 @@ def _state(order: Order) -> str:
     if order.ready:
         return "Ready"
     state = f"being deleted for {age(order.deleting)}" if order.deleting else "not Ready"
-    # An order without conditions has no reason.
+    # Show the message if the order has no conditions yet, because it then has no reason.
     return f"{state}: {order.reason if order.reasons else order.message}"
 
 
@@ -139,7 +139,8 @@ def _quotes_another(condition: ExplainedCondition, conditions: Sequence[Explaine
 def _print_remedy(out: Console, explained: ExplainReport) -> None:
     """Prints the general remedy for the order's main reason, unless the condition's message has a specific remedy."""
     if explained.order is None or explained.order.reason in (NOT_ALL_READY, DELETING):
-        return  # the remedy for these two is to read the conditions, which stand above
+        # Print nothing, because the advice for these two reasons is to read the conditions, which are already shown.
+        return
     for condition in explained.conditions:
         if condition.reason != explained.order.reason or not condition.help:
             continue
@@ -195,7 +196,8 @@ def _pending(step: ExplainedStep) -> str:
     if step.next_try:
         seconds = max(0, round((step.next_try - datetime.now(UTC)).total_seconds()))
         again = f", next in {seconds} s"
-    if step.name == runs.POLL:  # the conditions have the cause
+    # Omit the cause of the wait, because the order's conditions already show it.
+    if step.name == runs.POLL:
         return (
             f"the order has been waiting for {age(step.at)}, and is rechecked automatically"
             f" (check {step.attempts}{again})"

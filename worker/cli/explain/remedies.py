@@ -54,7 +54,7 @@ class Remedy:
             values["plane"] = plane
             values["plane_namespace"] = plane.partition("/")[0]
         quoted = {name: shlex.quote(value) for name, value in values.items()}
-        # Without the cluster, a command would act on a namespace of the same name on the management cluster.
+        # Include --cluster, or the suggested command would act on the same namespace name on the management cluster.
         quoted["scope"] = shlex.join(["-n", ref.namespace, *(["--cluster", ref.cluster] if ref.cluster else [])])
         text = self.help.format_map(PLACEHOLDERS | quoted)
         if self.see:
@@ -96,7 +96,8 @@ def remedy(kind: str, condition: str, reason: str, message: str = "") -> Remedy 
 
     def misfit(entry: tuple[Chapter, ReasonTable]) -> tuple[bool, bool, bool, bool]:
         chapter, table = entry
-        # A kind that is not listed here, such as one of your own, gets another kind's entry.
+        # Rank the entries instead of filtering them, so that an unlisted kind, such as a custom one, gets another
+        # kind's entry.
         return kind not in chapter.kinds, condition not in table.conditions, bool(table.conditions), bool(chapter.kinds)
 
     entries = [(chapter, table) for chapter, table in _tables() if reason in table.reasons]

@@ -93,7 +93,9 @@ async def explained(reach: CliClients, ref: OrderRef) -> ExplainReport:
         _children(kind, clusters, home, ref, raw, gaps), _run(reach, ref, order, gaps), _workloads(reach, order)
     )
     if run is None and _PLANE_PART in gaps.hidden:
-        has_no_open_run = False  # the kubeconfig may be a target cluster's, whose orders have other workflow ids
+        # Do not claim that the workflow is missing. The kubeconfig may point to a target cluster, whose orders have
+        # different workflow IDs.
+        has_no_open_run = False
     is_absent = raw is None and ORDER_PART not in gaps.failed
     return ExplainReport(
         workflow_id=ref.workflow_id,
@@ -118,7 +120,8 @@ async def _read_order(
 ) -> tuple[Cluster, Object | None, Order | None]:
     """Returns the order's cluster, its object and its summary."""
     resource = reach.kinds[ref.kind]
-    # Without its target cluster, an order's children on the management cluster and its run can still be shown.
+    # Continue if a target cluster is unreachable, because the report can still show the workflow and the children on
+    # the management cluster.
     with gaps.reading(ORDER_PART, own_login=False) if ref.cluster else nullcontext():
         home = await lookup.home(reach, ref)
         raw = await home.get(resource, ref.namespace, ref.name)
@@ -134,7 +137,8 @@ def delivered_credential(order: Order, kind: OrderKind) -> CredentialDates | Non
     if dates is None:
         return None
     if not order.ready:
-        # The status keeps the date although the order does not rotate, for example while it or its project is frozen.
+        # Hide the next rotation, because the status keeps that date even while the order does not rotate, such as when
+        # it is frozen.
         dates = dates.model_copy(update={"next_rotation": None})
     if expiry := expiry_of_order(order, kind):
         dates = dates.model_copy(update={"expires": expiry.at, "expiring": expiry.needs_warning(datetime.now(UTC))})
@@ -184,7 +188,8 @@ async def _children(
     kind: OrderKind, clusters: Clusters, home: Cluster, ref: OrderRef, raw: Object | None, gaps: MissingSections
 ) -> list[ExplainedChild]:
     if raw is None:
-        places = [children.on_management(kind, clusters.management, None)]  # a missing order names no plane
+        # The order does not exist, so its ControlPlane is unknown. Search all namespaces for its children.
+        places = [children.on_management(kind, clusters.management, None)]
     else:
         places = await _places_of_plane(kind, clusters, raw, gaps)
     places.append(
@@ -215,7 +220,7 @@ async def _places_of_plane(
 
 async def _read_plane(management: Cluster, namespace: str, name: str, gaps: MissingSections) -> ControlPlane | None:
     with gaps.reading(_PLANE_PART):
-        # A request without a name would be a list.
+        # Replace an empty name with a placeholder, because the request would otherwise list all ControlPlanes.
         if raw := await management.get(CONTROL_PLANE, namespace, name or "-"):
             return ControlPlane.model_validate(raw)
     return None
@@ -240,10 +245,11 @@ async def _run(
         return None, False
     if run is None:
         return None, is_named
-    # Another installation may have an order of the same name, and so a run with the same workflow id.
+    # Compare UIDs, because another installation may have an order with the same name and workflow ID.
     is_proven = order is not None and order.uid in run.order_uids
     if not is_proven and not is_named:
-        return None, False  # a server at the default address may be anybody's
+        # Ignore the workflow, because a Temporal at the default address may belong to another installation.
+        return None, False
     serves_another = not is_proven and order is not None and bool(run.order_uids)
     if serves_another and run.status == "Running":
         gaps.notes.append(

@@ -117,7 +117,8 @@ async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> Explai
         except RPCError as error:
             if error.status != RPCStatusCode.NOT_FOUND:
                 raise
-            break  # its retention is over
+            # Temporal has deleted this run's history, because its retention period has expired.
+            break
         reconciliations += reversed(await reconciliations_of(client, history.events))
         run_id = history.events[0].workflow_execution_started_event_attributes.continued_execution_run_id
         if len(reconciliations) >= passes or not run_id:
@@ -267,7 +268,8 @@ async def _pending(client: Client, activity: PendingActivityInfo, steps: Sequenc
 async def _failure(client: Client, failure: Failure) -> str:
     error = await client.data_converter.decode_failure(failure)
     if isinstance(error, ApplicationError) and error.type == "Settling" and error.details:
-        return str(error.details[0])  # the cause of the wait, without the time until the next poll
+        # Return only the cause of the wait. The full message also contains the time until the next poll.
+        return str(error.details[0])
     return str(getattr(error, "message", None) or error)
 
 

@@ -40,7 +40,8 @@ def check(path: str) -> None:
     try:
         if Path(path).is_dir():
             return
-        text_files.read(path)  # checks the size, because OpenSSL has no limit
+        # Read the file only to enforce the size limit, because OpenSSL has none.
+        text_files.read(path)
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(path)
     except ssl.SSLError:
         raise CommandError(f"the cacert {path} contains no PEM certificate, or a corrupt one") from None
@@ -143,11 +144,13 @@ class _Recording(VerifyingAdapter):
             def do_handshake(self, *args: Any) -> None:
                 connection: Any = self
                 super().do_handshake(*args)  # type: ignore[misc]
-                # Python 3.13 makes the two methods public.
+                # Use the private `_sslobj`, because the methods that return the chains are public only from Python
+                # 3.13.
                 adapter.sent = [certificate.public_bytes() for certificate in connection._sslobj.get_unverified_chain()]
                 adapter.verified = [
                     certificate.public_bytes() for certificate in connection._sslobj.get_verified_chain()
                 ]
 
         self._context.sslsocket_class = type("Socket", (Handshake, ssl.SSLSocket), {})
-        self._context.sslobject_class = type("Tunnel", (Handshake, ssl.SSLObject), {})  # inside a proxy's TLS
+        # Connections through an HTTPS proxy use SSLObject instead of SSLSocket, so record its handshakes too.
+        self._context.sslobject_class = type("Tunnel", (Handshake, ssl.SSLObject), {})

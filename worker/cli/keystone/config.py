@@ -86,7 +86,8 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
     ca_file = _own_ca_file(config)
     if not ca_file:
         assumed.add("cacert")
-        ca_file = os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE") or ""  # as requests does
+        # Fall back to the environment variables that the requests library reads.
+        ca_file = os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE") or ""
     return AdminCloud(
         auth_url=auth_url,
         ca_file=_checked(ca_file) if ca_file and auth_url.startswith("https:") else "",
@@ -109,17 +110,18 @@ def of_entry(entry: Mapping[str, Any], ca_file: str) -> AdminCloud:
 
 def _cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
     """Loads the cloud's settings with openstacksdk. Returns them, with `source` and `overridden` of `AdminCloud`."""
-    # An openrc with CRLF line ends leaves a carriage return in every value.
+    # Strip carriage returns, because an openrc file with CRLF line endings leaves one in every value.
     variables = {
         key.removeprefix("OS_").lower(): value.rstrip("\r")
         for key, value in os.environ.items()
         if key.startswith("OS_") and key not in _SELECTORS
     }
-    # The loader would expand the braces in a secret.
+    # Keep secrets away from the openstacksdk loader, which would expand braces in them. They are added back below.
     secrets = {key: variables.pop(key) for key in SECRETS if variables.get(key)}
     try:
         loader = Loader(override_defaults={"interface": ""})
-        # The loader adds a cloud for the variables, and a placeholder if there is no other.
+        # Exclude the two clouds that the loader adds itself: one for the OS_* variables, and the placeholder
+        # `defaults`.
         in_files = [known for known in loader.get_cloud_names() if known not in (loader.envvar_key, "defaults")]
         if name is None and "auth_url" not in variables:
             name = _only(in_files)
@@ -129,7 +131,8 @@ def _cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
         overridden = _overridden(loader.cloud_config["clouds"][name], variables | secrets) if name else ()
         # With an empty name, the loader starts from its defaults.
         cloud = loader.get_one(name or "", validate=False, argparse=argparse.Namespace(**variables))
-    except ConfigException as error:  # its text may quote the settings, including the password
+    except ConfigException as error:
+        # Cut the values from the error message, because it may quote the settings, including the password.
         without_values = str(error).partition("{")[0].removesuffix(" at: ")
         raise CommandError(f"the cloud's settings cannot be used: {without_values}") from None
     except (AttributeError, IndexError, KeyError, TypeError, ValueError):
@@ -155,7 +158,8 @@ def _interface(cloud: CloudRegion) -> str:
     """Returns the catalog's interface for Keystone: public, internal or admin. Empty if the settings name none."""
     named = cloud.get_interface("identity") or ""
     if isinstance(named, list):
-        named = named[0]  # in order of preference
+        # Use the first interface, because the list is in order of preference.
+        named = named[0]
     interface = str(named).removesuffix("URL")
     if interface and interface not in INTERFACES:
         raise CommandError(f"the interface {interface!r} is not public, internal or admin")
@@ -166,7 +170,8 @@ def _own_ca_file(config: Mapping[str, Any]) -> str:
     """Returns the path in `cacert`, or else the one in `verify`, as openstacksdk does. Empty if there is none."""
     verify = config.get("verify")
     if str(verify).lower() in ("true", "false", "0", "1"):
-        verify = None  # it is a switch, not a path
+        # `verify` is a Boolean here, so it does not name a CA file.
+        verify = None
     return str(config.get("cacert") or verify or "")
 
 

@@ -94,13 +94,14 @@ class KeystoneLister:
             rows.update(new)
             if not _has_more(page):
                 return list(rows.values())
-            if not new:  # the marker is ignored
+            # A page without new rows means that Keystone ignores the marker, so the rest cannot be read.
+            if not new:
                 raise ListTruncated(path, list(rows.values()))
             query["marker"] = page[key][-1]["id"]
 
     def _get(self, path: str, query: dict[str, str], key: str) -> Row:
         try:
-            # The retry is for a kept connection that the server has closed.
+            # Retry once, because the server may have closed an idle keep-alive connection.
             response = self._session.get(self.url + path, params=query, raise_exc=False, log=False, connect_retries=1)
         except ClientException as error:
             raise KeystoneRequestError(f"GET {path} failed: {error}") from None

@@ -35,7 +35,8 @@ class Loader(OpenStackConfig):
             except text_files.TooLarge as error:
                 raise CommandError(f"{path} cannot be read: {error.strerror}") from None
             except OSError:
-                continue  # as `openstack` does: the files in /etc/openstack are often for root alone
+                # Skip unreadable files as `openstack` does, because often only root can read those in /etc/openstack.
+                continue
             return path, _parsed(path, content)
         return None, None
 

@@ -151,7 +151,8 @@ def is_restricted(token: AccessInfoV3) -> bool:
     """True for the token of an application credential that may not delete other application credentials."""
     try:
         return bool(token.application_credential["restricted"])
-    except KeyError:  # a password's token
+    except KeyError:
+        # The token was issued for a password, so it has no application credential.
         return False
 
 
@@ -211,7 +212,8 @@ def _advice(cloud: AdminCloud, refusal: exceptions.HttpError) -> str:
     else:
         advice = "check user, password, project and domains"
         if cloud.source:
-            advice += f", and {QUOTE}"  # YAML and the shell both cut an unquoted password at ` #`
+            # Suggest quoting, because both YAML and the shell cut off an unquoted password at ` #`.
+            advice += f", and {QUOTE}"
     if message == _NO_CAUSE:
         return advice
     return f"{advice}. Keystone responded: {message}"
@@ -230,7 +232,7 @@ def _plugin(cloud: AdminCloud) -> v3.Auth:
     auth: dict[str, Any] = dict(cloud.auth)
     if cloud.has_password:
         return v3.Password(cloud.auth_url, **auth)
-    # An application credential has its own project, and Keystone refuses a request for one.
+    # Omit the project, because an application credential is bound to one and Keystone rejects an explicit scope.
     unscoped = {key: value for key, value in auth.items() if not key.startswith(("project_", "password"))}
     return v3.ApplicationCredential(cloud.auth_url, **unscoped)
 

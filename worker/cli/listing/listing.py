@@ -62,7 +62,7 @@ def _absent_names(selection: Selection, unfiltered: OrderList) -> list[tuple[str
 
 
 def _no_orders(selection: Selection, unfiltered: OrderList) -> str:
-    # Another operator's planes are hidden anyway, unless kinds are named.
+    # Do not count another operator's ControlPlanes, because they are hidden unless the user names the kind.
     candidates = [order for order in unfiltered.orders if selection.kinds or not order.foreign]
     if selection.labels or candidates:
         return f"no orders{selection.in_namespace} match"

@@ -23,7 +23,8 @@ class Filter:
 
     def matches(self, order: Order) -> bool:
         if order.foreign and not self.selection.kinds:
-            return False  # another operator's plane is shown only on request
+            # Hide another operator's ControlPlane unless the user names the kind.
+            return False
         if self.selection.names and (order.kind, order.name) not in self.selection.names:
             return False
         if self.selection.plane and not _is_of_plane(order, self.selection.plane):
@@ -64,7 +65,8 @@ def report_unread(listed: OrderList, selection: Selection, given: CommandLineSet
         else:
             complain(failure.sentence)
     if undefined and listed.answered:
-        # An operator is installed, and `install` would unbind it if it runs in another namespace.
+        # Some CRDs exist, so the operator is installed. Do not suggest `install`, which would replace its role bindings
+        # if it runs in another namespace.
         complain(f"error: the CRDs for {', '.join(undefined)} are not installed. `c5c3-orders doctor` shows the fix")
     elif undefined:
         serve = given.serve_planes or "NAMESPACE"
@@ -82,7 +84,8 @@ def report_unread(listed: OrderList, selection: Selection, given: CommandLineSet
             "error: you do not have permission to list these orders. Use -n NAMESPACE with a namespace that you have"
             " access to"
         )
-    elif hidden != ["target clusters"]:  # no tenant may use the registrations, so that alone is no news
+    elif hidden != ["target clusters"]:
+        # Print nothing if only target clusters are hidden, because tenants never have access to their registrations.
         complain(f"not shown, because you have no access: {', '.join(hidden)}")
 
 
@@ -93,7 +96,7 @@ def _is_expected(reach: CliClients, unread: FailedList) -> bool:
     """
     if unread.forbidden:
         return unread.what == CONTROL_PLANE.plural
-    # The kubeconfig may be a target cluster's, which has only some of the kinds.
+    # The kubeconfig may point to a target cluster, where the management-only CRDs are expected to be missing.
     only_on_management = [kind.plural for kind in reach.kinds.values() if not kind.on_targets]
     return unread.unserved and unread.what in only_on_management
 

@@ -63,7 +63,8 @@ class Table:
     def has_room_for(self, row: Row) -> bool:
         """True if a row that arrives later, as in `list --watch`, fits the layout chosen for the first rows."""
         if self._layout == _LAYOUTS[-1]:
-            return True  # there is none
+            # The table already uses the narrowest layout, so there is no better one to switch to.
+            return True
         widths = self._column_widths([row], self._layout)
         return _total([max(widths[title], self._widths[title]) for title in widths]) <= self._width
 
@@ -91,7 +92,8 @@ class Table:
             return []
         room = self._width - len(_INDENT)
         lines = show.wrapped(show.styled(": ".join(parts)), room)
-        if len(lines) > _MESSAGE_LINES:  # an outage gives every order a long message
+        # Truncate long messages, because during an outage every order has one.
+        if len(lines) > _MESSAGE_LINES:
             lines = [*lines[: _MESSAGE_LINES - 1], Text("… (-o wide shows the rest)", "dim")]
         return [Text.assemble(_INDENT, line) for line in lines]
 

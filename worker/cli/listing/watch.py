@@ -123,7 +123,8 @@ class OrderWatch:
                     self._failing.discard(source.cluster)
                     complain(f"{source.cluster}: reconnected")
                 list_has_failed = False
-                with suppress(Exception):  # a broken watch matters only if the next list fails too
+                # Ignore a broken watch. The loop lists again, and reports an error only if that fails too.
+                with suppress(Exception):
                     self._relisted(source, [source.order(raw) for raw in listed["items"]])
                     await self._watch(cluster, source, version)
             await asyncio.sleep(_RETRY_SECONDS)
@@ -148,7 +149,8 @@ class OrderWatch:
         if not deleted and self._wanted(order):
             self._known[order.ref] = order
         elif before is None:
-            return  # it was never shown
+            # Emit no event, because the order was never shown.
+            return
         if deleted:
             self._events.put_nowait(OrderEvent(type="DELETED", order=order))
         elif before is None:

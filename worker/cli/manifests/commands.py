@@ -74,7 +74,8 @@ def _service_type(text: str) -> str:
 
 def _endpoint_url(text: str) -> str:
     """Validates a URL for the catalog. No message repeats it, because it may contain a password."""
-    # OpenStack's installation guides write %(project_id)s. Keystone reads both forms, and the CRD admits only this one.
+    # Convert `%(project_id)s` from OpenStack's installation guides to `$(project_id)s`. Keystone accepts both, but the
+    # CRD allows only the latter.
     url = text.strip().replace("%(", "$(")
     parts = _URL.fullmatch(url)
     if parts is None or not url.isprintable():

@@ -60,7 +60,7 @@ def _deployment(service: Service, server: Server) -> Object:
         spec["initContainers"] = [{**container, "name": "before-start", "command": _script(settings.before_start)}]
     if server.command:
         container["command"] = list(server.command)
-    # The known services list their API versions at `/` without a token. Another service may return 401 or 404 there.
+    # Known services answer `GET /` without a token. Use a TCP probe for others, which may return 401 or 404.
     probe = {"httpGet": {"path": "/", "port": "http"}} if settings.port else {"tcpSocket": {"port": "http"}}
     container |= {
         "ports": [{"name": "http", "containerPort": server.port}],
@@ -95,7 +95,7 @@ def _migration(service: Service, server: Server) -> Object:
     """Returns a Job, because init containers of several replicas would change the schema at the same time."""
     spec = {**_pod_spec(service, server), "restartPolicy": "OnFailure"}
     spec["containers"][0]["command"] = _script(service.settings.migrate)
-    # A Job cannot be edited, so another image needs another name.
+    # A Job's pod spec is immutable, so put its hash in the name: a new image then creates a new Job.
     suffix = "-migrate-" + hashlib.sha256(json.dumps(spec).encode()).hexdigest()[:8]
     name = service.name[: _LONGEST_JOB_NAME - len(suffix)] + suffix
     return {

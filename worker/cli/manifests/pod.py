@@ -11,7 +11,7 @@ from worker.cli.manifests.service import Service, orders
 from worker.cli.manifests.service_types import type_of_project
 from workflows.api.secret import secret_name
 
-# The format Env delivers each of these options of keystoneauth as `OS_<OPTION>`.
+# With the Secret format `Env`, each of these keystoneauth options is delivered under the key `OS_<OPTION>`.
 _KEYSTONE = ("AUTH_TYPE", "AUTH_URL")
 _APPLICATION_CREDENTIAL = ("APPLICATION_CREDENTIAL_ID", "APPLICATION_CREDENTIAL_SECRET")
 _PASSWORD = ("USERNAME", "PASSWORD", "USER_DOMAIN_NAME")
@@ -35,7 +35,7 @@ def warnings(service: Service) -> list[str]:
         found.append(f"{subject} needs a database. Add --database, unless you configure one yourself")
     if settings.needs_vhost and not service.has_vhost:
         found.append(f"{subject} needs RabbitMQ. Add --vhost, unless you configure messaging yourself")
-    # If a schema's name fits, so do the names of its order and its volume.
+    # Check only the length of the schema name, because its limit is stricter than those for order and volume names.
     for schema in (order.replace("-", "_") for order in service.database_orders):
         if len(schema) + schema.count("_") > _LONGEST_SCHEMA:
             found.append(
@@ -66,9 +66,10 @@ def _keystone(service: Service) -> list[Object]:
         *_login(service, section, *_ENDPOINT),
         _delivered(f"{section}__WWW_AUTHENTICATE_URI", service.name, "OS_AUTH_URL"),
         _ca_file(service, f"{section}__CAFILE"),
-        # Without its type, the service refuses every credential that has access rules.
+        # Without the service type, keystonemiddleware rejects every application credential that has access rules.
         {"name": f"{section}__SERVICE_TYPE", "value": service.service_type},
-        # A service token lifts access rules. Before keystonemiddleware 13, any token counts as one by default.
+        # Require the service role, because a service token bypasses access rules, and before keystonemiddleware 13, any
+        # token counts as one by default.
         {"name": f"{section}__SERVICE_TOKEN_ROLES_REQUIRED", "value": "true"},
     ]
 
@@ -79,10 +80,10 @@ def _for_its_type(service: Service) -> list[Object]:
     env += [_ca_file(service, variable) for variable in settings.ca_files]
     for section in settings.clients:
         env += [*_account(service, section), _ca_file(service, f"{section}__CAFILE")]
-    # The clients keep their default interface, because the Secret's applies only to Keystone.
+    # Set only the region for calls to other services, because the interface in the Secret applies only to Keystone.
     env += [_delivered(variable, service.name, "OS_REGION_NAME") for variable in settings.regions]
     if settings.trustee and service.has_password:
-        # The trust is the login's scope, so this section must name no project.
+        # Omit the project from the trustee section, because its tokens are scoped to a trust.
         env += _login(service, settings.trustee, *_KEYSTONE, *_PASSWORD)
     return env
 
@@ -97,7 +98,7 @@ def _login(service: Service, section: str, *options: str) -> list[Object]:
 
 
 def _ca_file(service: Service, variable: str) -> Object:
-    # The Secret has this key only if Keystone has a private CA.
+    # The key is optional, because the Secret contains it only if Keystone uses a private CA.
     return _delivered(variable, service.name, "OS_CACERT", optional=True)
 
 
@@ -105,10 +106,11 @@ def _messaging(service: Service) -> list[Object]:
     section = "OS_OSLO_MESSAGING_RABBIT"
     return [
         _delivered("OS_DEFAULT__TRANSPORT_URL", service.vhost_order, "transport_url"),
-        # RabbitMQ 4.3 refuses the transient queues that oslo.messaging declares by default.
+        # Use quorum queues, because RabbitMQ 4.3 rejects the transient queues that oslo.messaging declares by default.
         {"name": f"{section}__RABBIT_QUORUM_QUEUE", "value": "true"},
         {"name": f"{section}__RABBIT_TRANSIENT_QUORUM_QUEUE", "value": "true"},
-        # The file is read only if the URL has TLS. Without the option, the broker would not be verified.
+        # Without a CA file, oslo.messaging would not verify the broker. It ignores the file if the URL does not use
+        # TLS.
         {"name": f"{section}__SSL_CA_FILE", "value": str(service.mount_path / service.vhost_order / "ca.crt")},
     ]
 

@@ -38,7 +38,7 @@ class Settings:
     regions: tuple[str, ...] = ()
 
 
-# If nova-manage cannot store a URL, it prints the SQL parameters, which include the password.
+# Mask URLs in error output, because nova-manage prints a URL with its password if it fails to store it.
 _MASKED = """masked() { out=$("$@" 2>&1) || { echo "$out" | sed 's|://[^ ]*|://***|g' >&2; return 1; }; }"""
 # Nova stores the URLs of each cell in its API database. For cell1 they are templates, which each process fills in from
 # its own settings. cell0 has another database user, so its stored URL must be replaced after each rotation.
@@ -48,11 +48,12 @@ _NOVA_MIGRATE = (
     "nova-manage db sync --local_cell",
     'OS_DATABASE__CONNECTION="$CELL0_URL" nova-manage db sync --local_cell',
     "url='{scheme}://{username}:{password}@{hostname}:{port}/{path}?{query}'",
-    # With templates, create_cell does not detect a duplicate. Every cell except cell0 has a RabbitMQ URL.
+    # create_cell does not detect a duplicate with templated URLs, so first look for a cell with a RabbitMQ URL, which
+    # only cell0 lacks.
     "cells=$(nova-manage cell_v2 list_cells)",
     'echo "$cells" | grep -q rabbit: ||'
     ' nova-manage cell_v2 create_cell --name cell1 --transport-url "$url" --database_connection "$url"',
-    # This comes last, because pods can start once cell0 is mapped, and they cache the list of cells.
+    # Map cell0 last, because pods can start as soon as it is mapped, and they cache the list of cells.
     'masked nova-manage cell_v2 map_cell0 --database_connection "$CELL0_URL"',
 )
 _NOVA_BEFORE_START = (
@@ -71,7 +72,8 @@ _SETTINGS = {
     "image": Settings(
         port=9292,
         migrate=("glance-manage db sync",),
-        # Glance's default pipeline validates no token, and its policy then denies every request.
+        # Select the Keystone pipeline, because Glance's default validates no tokens, so its policy denies every
+        # request.
         values={"OS_PASTE_DEPLOY__FLAVOR": "keystone"},
     ),
     "key-manager": Settings(port=9311, migrate=("barbican-manage db upgrade",)),

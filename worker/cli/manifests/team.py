@@ -52,11 +52,12 @@ def orders_of(
     def order(kind: Kind, order_name: str, spec: Object) -> Object:
         return printing.order(kind, namespace, order_name, plane, spec)
 
-    # The user cannot be called like the credential, because each delivers a Secret under its own name.
+    # The user and the application credential need different names, because each delivers a Secret named after itself.
     user = f"{name}-owner"
     as_user = {"userRef": {"name": user}, "projectRef": {"name": name}}
     orders = [order(kinds.KEYSTONE_PROJECT, name, project), order(kinds.KEYSTONE_USER, user, {})]
-    # Roles are pruned first, because a renamed role assignment is a duplicate until the old one is gone.
+    # Have GitOps prune the project and user last, but not the role assignments: a renamed assignment counts as a
+    # duplicate until the old one is deleted.
     for referenced in orders:
         referenced["metadata"]["annotations"] = dict(_PRUNE_LAST)
     for role in roles:

@@ -120,7 +120,8 @@ async def assign(
     for change in edited.changes:
         if change.effect is EditEffect.ASSIGNED and is_prefix(change.namespace):
             notes += await prefixes.notes(await target.reach.clusters(), after, change.namespace, change.cluster)
-    if not has_only_infrastructure(plane["spec"]):  # databases and vhosts need no role
+    # Do not warn about missing roles if the ControlPlane provides only databases and vhosts, which need none.
+    if not has_only_infrastructure(plane["spec"]):
         notes += _without_roles(edited, after)
     return edited, [*notes, *_consequences(edited), *_tool_warning(edited, plane)]
 
@@ -139,7 +140,7 @@ async def unassign(
             )
 
     edited, plane = await _write(target, edit)
-    # KeystoneServices exist only on the management cluster.
+    # Skip entries for target clusters, because KeystoneServices exist only on the management cluster.
     namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.has_parts)]
     remaining = _remaining_services(ControlPlane.model_validate(plane), [*namespaces, *withdraw_services])
     remaining += [f"warning: {text}" for text in AssignmentEditor.of(plane).left_under_prefix(entries)]
@@ -192,7 +193,7 @@ async def _patch(target: _EditTarget, plane: Object, spec: Object) -> Object:
                 " from this release of c5c3-orders accepts prefixes, but CobaltCore's does not. Assign each namespace"
                 " by name instead"
             ) from None
-        # The limit is not checked here, because it depends on the cluster's definition.
+        # Take the maximum list length from the API server's error, because it depends on the installed CRD.
         too_many = _TOO_MANY.search(str(error))
         if too_many is None:
             raise
@@ -252,7 +253,7 @@ async def _find_projects(management: Cluster, plane: ControlPlane, named: Sequen
 async def _keystone(management: Cluster, plane: ControlPlane) -> AsyncIterator[tuple[Session, str]]:
     """Logs in as K-ORC does for the plane. Yields the session and Keystone's address."""
     if not plane.admin_credential_ready:
-        # Keystone may be refusing the login, and another attempt could lock the admin out.
+        # Do not log in: Keystone may be rejecting the credential, and another attempt could lock the admin account.
         raise CommandError("the ControlPlane's admin credential is not ready")
     if record := await stored_credential.record_of(management, plane):
         plane = probed_login.as_probed(plane, record)

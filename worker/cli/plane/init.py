@@ -77,7 +77,7 @@ def manifests(
         complain(f"warning: {login.INACTIVITY}; {login.exemption(cloud, admin.user_id)}")
     consents = _consents(live, assign, allow_services, keep=keep_assigned)
     secret, plane = _objects(name, namespace, cloud, admin, ca.pem)
-    # A list that is left out can be kept by `plane assign`, also while a GitOps tool applies the rest.
+    # Omit empty lists, so that `plane assign` can manage them while a GitOps tool applies the rest of the manifest.
     if consents.services:
         plane["spec"]["korc"]["serviceRegistrations"] = {"allowedNamespaces": consents.services}
     if consents.entries:
@@ -96,7 +96,7 @@ def _authority(cloud: AdminCloud, admin: AdminIdentity, *, whole: bool) -> CaBun
     if whole:
         return ca_bundle.whole(cloud.ca_file)
     needed = ca_bundle.needed(cloud.ca_file, cloud.auth_url, admin.endpoints[cloud.interface])
-    # REQUESTS_CA_BUNDLE is often set for the whole machine. That is no reason to tie the plane to one public root.
+    # REQUESTS_CA_BUNDLE is often set machine-wide, so do not pin the ControlPlane to a public root CA found that way.
     if "cacert" in cloud.assumed and ca_bundle.is_public(needed.pem):
         return public
     return needed

@@ -25,7 +25,7 @@ def refuse_reserved(plane: ControlPlane, projects: Iterable[ProjectName]) -> Non
 
 
 def find(lists: KeystoneLister, wanted: ProjectName) -> ProjectName:
-    """Returns the project with its id. Raises UnknownProject, or Failed if Keystone does not answer."""
+    """Returns the project with its id. Raises UnknownProject, or KeystoneRequestError if a request fails."""
     domains = lists.all("/domains", name=wanted.domain)
     domain = _named(domains, wanted.domain, f"Keystone has no domain {wanted.domain!r}")
     projects = lists.all("/projects", name=wanted.name, domain_id=domain["id"])

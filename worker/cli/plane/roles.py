@@ -49,7 +49,7 @@ def _lacking(session: Session, auth_url: str, roles: Sequence[str]) -> str:
         return [role["name"] for role in session.get(f"{auth_url}/roles", params=query).json()["roles"]]
 
     try:
-        # Each is requested by name, because the whole list may be truncated.
+        # Request each role by name, because Keystone may truncate the full list.
         unknown = [role for role in roles if role not in listed(name=role)]
         known = listed() if unknown else []
     except (ClientException, ValueError, KeyError):

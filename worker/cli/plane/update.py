@@ -106,9 +106,11 @@ async def _set_credential(update: _Update, management: Cluster, plane: ControlPl
         admin = login.admin_of(cloud, token)
         can_lapse = await asyncio.to_thread(login.can_become_inactive, session, cloud, admin.user_id)
 
-    # Both mistakes would stop all orders, and overwrite a credential that may still work.
+    # Check the new credential before writing it, because a wrong one would stop all orders and overwrite one that may
+    # still work.
     record = await stored_credential.record_of(management, plane)
-    is_moving = "authURL" in update.external  # the operator then asks for a confirmation
+    # Allow a different Keystone if the URL changes too, because the operator then requires a confirmation.
+    is_moving = "authURL" in update.external
     if record is not None and not is_moving and record.keystone_id not in (token.role_ids or ()):
         raise CommandError(
             f"nothing was changed, because {cloud.auth_url} is not the Keystone of ControlPlane {plane.key}. Select"
@@ -186,7 +188,8 @@ async def _write(management: Cluster, plane: Object, update: _Update, *, dry_run
         patch["services"] = {"keystone": {"external": external}}
     if admin:
         patch["korc"] = {"adminCredential": admin}
-    if patch:  # a rejected value must not leave the Secrets changed
+    # Validate the patch with a dry run first, so that the Secrets stay unchanged if the API server rejects it.
+    if patch:
         await management.patch(CONTROL_PLANE, namespace, name, {"spec": patch}, dry_run=True)
 
     changes = []

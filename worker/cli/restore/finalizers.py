@@ -33,7 +33,8 @@ def handing_over(child: Child) -> Object | None:
         key = f'v:"{name}"'
         for entry in entries:
             entry.get("fieldsV1", {}).get("f:metadata", {}).get("f:finalizers", {}).pop(key, None)
-        # K-ORC has one manager for an object's own finalizer, and another for those on its dependencies.
+        # K-ORC uses one field manager for an object's own finalizer, and another for the finalizers on its
+        # dependencies.
         manager = f"{name}controller/finalizer" if name == korc.finalizer(child.kind) else f"{name}controller"
         entries = [entry for entry in entries if (entry["manager"], entry["operation"]) != (manager, "Apply")]
         entries.append(

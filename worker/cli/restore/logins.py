@@ -24,7 +24,8 @@ def requesting_password(user: Child) -> Object | None:
         request = {passwords.GENERATION: ""}
     else:
         request = {REQUESTED: str(max(passwords.generation_of(user) + 1, requested(user)))}
-    request[REVOKED] = str(passwords.generation_of(user))  # it may no longer work, so it is not worth a wait
+    # Mark the restored password as revoked. It may no longer work, so there is no reason to delay its replacement.
+    request[REVOKED] = str(passwords.generation_of(user))
     if request.items() <= user.metadata.annotations.items():
         return None
     return {"metadata": {"annotations": request}}

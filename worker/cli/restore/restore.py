@@ -86,7 +86,9 @@ async def prepare(
         try:
             counts.update(await _repair(cluster, child, repairs, dry_run=dry_run))
         except ClusterError as error:
-            if error.status not in (400, 404, 409, 422):  # any other error would recur for each child
+            # Continue only after errors that concern this one object, because any other error would recur for every
+            # child.
+            if error.status not in (400, 404, 409, 422):
                 raise CommandError(f"{error}. Run the command again before you start K-ORC") from None
             failed.append(report.entry(child, str(error)))
         advance()

@@ -97,7 +97,8 @@ def _of_managed(child: Child, inventory: RestoredObjects) -> Object | None:
     if adoption.declares_disabled(child) and disabling.recorded(child) is not None:
         return None if is_skipped and korc.terminal_error(child) == _LOCKED_OUT else _for_lockout(child, id_, declared)
     if is_skipped and child.metadata.generation > 1:
-        return None  # K-ORC has written this status in this cluster
+        # Keep the status, because K-ORC wrote it in this cluster, so it does not come from the backup.
+        return None
     if _has_unsent_disable(child):
         return _for_korc_to_disable(child, id_)
     if not child.status.conditions:
@@ -107,7 +108,7 @@ def _of_managed(child: Child, inventory: RestoredObjects) -> Object | None:
         return None if is_skipped else {"id": id_, "conditions": _conditions(child)}
     if is_skipped and korc.terminal_error(child) is not None:
         return None
-    # The child is latched, so its order reads Keystone before it lets K-ORC repeat the update.
+    # Set a terminal error, which stops K-ORC, so that the order checks Keystone before it lets K-ORC repeat the update.
     return {"id": id_, "conditions": _conditions(child, korc.INVALID_CONFIGURATION, _INTERRUPTED)}
 
 

@@ -77,7 +77,8 @@ async def plans(
     listed = await management.list(CONTROL_PLANE, named_namespace)
     planes = [ControlPlane.model_validate(raw) for raw in listed["items"]]
     leases = await management.list(LEASE, named_namespace, labels={NAMESPACE_LABEL: namespace})
-    # A Lease in any other namespace may be a tenant's invention. So a lockout without a plane has to be named.
+    # Tenants can forge a Lease, so trust only those in a ControlPlane's namespace or in the namespace that the user
+    # named.
     trusted = {named_namespace, *(other.namespace for other in planes)}
     lockouts = [
         lockout for lockout in map(Lockout.of, leases["items"]) if lockout and lockout.plane_namespace in trusted
@@ -95,7 +96,8 @@ async def plans(
     now = datetime.now(UTC)
     for plane_namespace in sorted(plane_namespaces):
         before = recorded.get(plane_namespace)
-        since = before.since if before and before.undo == undo else now  # a repeated request keeps its date
+        # Keep the original timestamp if the same request is repeated.
+        since = before.since if before and before.undo == undo else now
         has_disabled_projects = before is not None and before.closed and before.covers_projects
         request = Lockout(
             plane_namespace=plane_namespace,
@@ -117,7 +119,8 @@ async def plans(
     applying = [plan for plan in all_plans if plan.applies or plan.prefixes]
     if not applying:
         raise CommandError(_unknown(namespace, cluster, planes, lockouts))
-    # A mistyped name can match a prefix too, and revoking it would report success while the tenant keeps its access.
+    # If only a prefix matches, check that the namespace exists. Otherwise, revoking a mistyped name would report
+    # success while the tenant keeps its access.
     if not any(plan.applies for plan in applying):
         await _require_namespace(clusters, namespace, cluster)
     return applying
@@ -165,7 +168,8 @@ def _unknown(namespace: str, cluster: str, planes: Sequence[ControlPlane], locko
 
     if cluster and all(other != cluster for _, other in known):
         error += f" No ControlPlane refers to cluster {cluster}."
-    # A namespace of the same name on another cluster may be another team's, so it is named and not suggested.
+    # Mention namespaces with this name on other clusters, but do not suggest revoking them: they may belong to other
+    # teams.
     assigned_on = {other for plane in planes for other in _assigned_clusters(plane, namespace)} - {cluster}
     assigned_on.update(other for name, other in known if name == namespace)
     if its_clusters := sorted(other or MANAGEMENT for other in assigned_on):

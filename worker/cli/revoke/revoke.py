@@ -116,7 +116,7 @@ async def run(
         clusters, reach.registry, namespace, cluster, plane or "", undo=undo, disable_projects=disable_projects
     )
     others = elsewhere(planned)
-    # Only a recorded lockout can be undone.
+    # For --undo, skip the ControlPlanes on which access was never revoked.
     if undo:
         planned = [plan for plan in planned if plan.recorded]
     if planned:
@@ -189,13 +189,16 @@ async def _write(management: Cluster, plan: RevokePlan) -> Lockout:
     request = plan.request
     recorded = plan.recorded
     if recorded and recorded.undo and request.undo:
-        return recorded  # an undo is under way, and a new request would refuse the namespace's orders again
+        # An undo is already in progress. Do not rewrite its Lease, because that would block the namespace's orders
+        # again.
+        return recorded
     if recorded is not None:
         try:
             await management.patch(LEASE, request.plane_namespace, request.name, request.lease())
             return request
         except ClusterError as error:
-            if not error.absent:  # the worker deletes the Lease after an undo
+            # If the Lease is gone, the worker has deleted it after an undo, so create it again below.
+            if not error.absent:
                 raise
     try:
         await management.create(LEASE, request.lease())
@@ -239,7 +242,7 @@ def _is_complete(outcome: LockoutOutcome) -> bool:
     """True if the worker has finished without an error, and every access has ended or is back."""
     if outcome.trouble or outcome.phase not in (LockoutPhase.TAKEN, LockoutPhase.RESTORED):
         return False
-    # A long report omits entries, but lists the unfinished ones first.
+    # Checking the listed entries is enough, because a truncated report lists the unfinished ones first.
     return all(access.done for access in outcome.accesses)
 
 
@@ -252,7 +255,8 @@ def _outcome(request: _Request) -> LockoutOutcome:
         trouble=request.failure,
         projects=request.plan.projects,
     )
-    if report is None or request.failure:  # after a failure, an earlier report may no longer be true
+    # Ignore the worker's last report after a failure, because it may be out of date.
+    if report is None or request.failure:
         return outcome
     accesses = (*report.accesses, *_overlooked(request.plan.projects, lockout))
     reported = {"answered": True, "accesses": accesses, "omitted": report.omitted, "trouble": report.trouble}
@@ -281,7 +285,9 @@ def _stays(planned: Sequence[RevokePlan]) -> tuple[str, ...]:
     """Returns a sentence for each sort of access that the lockout does not end."""
     disables_projects = all(plan.request.disable_projects for plan in planned)
     projects = [project for plan in planned for project in plan.projects]
-    disabled = {project.id for project in projects if project.made}  # the namespace may use them from another plane
+    # Collect the disabled projects of all ControlPlanes, because a project created through one may be used through
+    # another.
+    disabled = {project.id for project in projects if project.made}
     enabled = [project.exemption for project in projects if project.id not in disabled]
     other_roles = _OTHER_ROLES_ELSEWHERE if disables_projects else _OTHER_ROLES
     has_database = any(order.kind == MARIADB_DATABASE.kind for plan in planned for order in plan.orders)

@@ -159,7 +159,8 @@ async def run(
         await report.run("order", test.order)
         await report.run("login", test.log_in)
         await report.run("rotate", test.rotate)
-    finally:  # printing fails if a pipe was closed
+    finally:
+        # Delete the test orders even if printing a result fails, as it does when stdout is a closed pipe.
         if team.uids:
             await report.run("delete", test.delete, cleans_up=True)
     if not report.is_interrupted:

@@ -58,7 +58,8 @@ class Team:
     async def order(self, seconds: float) -> None:
         """Creates the orders and waits until all are Ready. Raises CommandError or ClusterError."""
         for manifest in self._manifests:
-            # The API server may still create the order after Ctrl-C, so `delete` waits for its answer.
+            # Shield the request from Ctrl-C. The API server may still create the order, so `delete` must wait for the
+            # response.
             self._creation = asyncio.create_task(self._create(manifest))
             await asyncio.shield(self._creation)
         async with _waiting("Ready", seconds) as wait:
@@ -84,7 +85,8 @@ class Team:
                 async with wait.attempt():
                     existing = await self._read_all()
                     if existing:
-                        wait.blame(existing[-1])  # it holds the others
+                        # Report the order that was created last, because it blocks the deletion of the others.
+                        wait.blame(existing[-1])
                     for order in reversed(existing):
                         if not order.deleting:
                             await self._cluster.delete(self._kinds[order.kind], order.namespace, order.name, order.uid)
@@ -108,7 +110,8 @@ class Team:
         try:
             created = await self._cluster.create(self._kinds[ref.kind], labelled)
         except ClusterError as error:
-            if not error.transient:  # it was refused, so it does not exist
+            # After a permanent error, the order was certainly not created, so it needs no cleanup.
+            if not error.transient:
                 del self.uids[ref]
             raise
         self.uids[ref] = created["metadata"]["uid"]
@@ -186,7 +189,8 @@ def _advice(order: Order) -> list[str]:
     if order.reason in _OPTIONS:
         return [_OPTIONS[order.reason]]
     entry = _remedy(order)
-    if entry is None:  # no worker has reported on the order, or on its deletion
+    # There is no entry if no worker has written a status for the order or for its deletion.
+    if entry is None:
         return [_NO_WORKER]
     if entry.in_message or not entry.help:
         return []

@@ -25,7 +25,8 @@ from workflows.api.kinds import Kind
 if TYPE_CHECKING:
     _SafeLoader = yaml.SafeLoader
 else:
-    _SafeLoader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # several times faster
+    # Prefer libyaml's loader if it is available, because it is several times faster.
+    _SafeLoader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 _SUFFIXES = (".yaml", ".yml", ".json")
 _SEPARATOR = re.compile(r"^(?=---(?:\s|$))", re.MULTILINE)
@@ -77,16 +78,18 @@ def _is_order(known: Sequence[Kind], source: str, manifest: dict[str, Any]) -> b
     names_plane = isinstance(spec, dict) and "controlPlaneRef" in spec
 
     subject = f"kind {name!r} and apiVersion {api_version!r}"
-    lacks_group = "." not in group  # `v1` or `v1alpha1`
+    # An apiVersion without a dot, such as `v1` or `v1alpha1`, is treated as having no API group.
+    lacks_group = "." not in group
     if near and (in_our_group or names_plane or lacks_group):
         meant = spellings[near[0]]
         raise click.UsageError(f"{source} has {subject}. Did you mean {meant.kind} and {meant.api_version}?")
     lacks_kind = in_our_group and not name
-    has_spec_of_order = names_plane and (in_our_group or not group)  # other operators have a controlPlaneRef too
+    # Check the API group too, because the resources of other operators also have a controlPlaneRef.
+    has_spec_of_order = names_plane and (in_our_group or not group)
     if lacks_kind or has_spec_of_order:
         kinds = ", ".join(kind.kind for kind in known)
         raise click.UsageError(f"{source} has {subject}, which is not an order. Valid kinds: {kinds}.")
-    # CobaltCore has further kinds in the group, and other operators have kinds of the same name.
+    # Only warn, because CobaltCore has more kinds in our API group, and other operators have kinds with the same names.
     if in_our_group or name.lower() in spellings:
         complain(f"warning: {source} has {subject}, which is not an order and is skipped")
     return False
@@ -128,7 +131,7 @@ def _objects(source: str, documents: list[Any]) -> Iterator[dict[str, Any]]:
 def _documents(source: str, content: bytes) -> list[Any]:
     """Parses a file. Like kubectl, this splits it at each `---` and parses each part alone."""
     text = content.decode(json.detect_encoding(content), errors="replace")
-    # Files that were joined by `cat` have a byte order mark each.
+    # Remove byte order marks everywhere, because each of several files joined by `cat` may have one.
     text = re.sub(r"\r\n?", "\n", text.replace("\ufeff", ""))
     documents = []
     first_line = 1
@@ -161,9 +164,9 @@ def _json_values(text: str) -> list[Any]:
 
 
 def _yaml_documents(text: str) -> list[Any]:
-    # PyYAML refuses tabs after and between values, which kubectl reads. No name has a tab.
+    # Replace tabs after and between values, which kubectl accepts but PyYAML rejects. Names never contain tabs.
     lines = [re.sub(r"(?<=\S)\s*\t", " ", line.rstrip()) for line in text.split("\n")]
-    # A directive belongs to the next part.
+    # Drop `%YAML` directives, because they belong to the document after the next `---`, which is parsed separately.
     lines = ["" if line.startswith("%YAML") else line for line in lines]
     return list(yaml.load_all("\n".join(lines), _Lenient))
 

@@ -106,7 +106,8 @@ async def _refs(
     if listed.failed:
         raise CommandError("the orders could not be listed")
     refs = [order.ref for order in listed.orders if selecting.Filter(named).matches(order)]
-    if goal.condition and not refs:  # for a deletion, no order is a success
+    # An empty selection is an error, except when waiting for a deletion, where it means success.
+    if goal.condition and not refs:
         raise CommandError(f"no orders match{named.in_namespace}")
     return refs
 
@@ -123,7 +124,8 @@ def _condition_type(reach: CliClients, kind: str, typed: str) -> str:
     Raises CommandError if it is unknown.
     """
     if typed.lower() == READY.lower():
-        return READY  # the usual case does not wait for the import of the registry
+        # Return early in the usual case, to avoid the slow import of the registry.
+        return READY
     types = {type_.lower(): type_ for type_ in (READY, *reach.registry[kind].condition_types)}
     if typed.lower() not in types:
         raise CommandError(f"a {kind} has no condition {typed!r}, only {', '.join(types.values())}", 2)
@@ -150,7 +152,7 @@ async def _poll(reach: CliClients, awaited: Sequence[_AwaitedOrder], deadline: f
             if not order.obstacle:
                 continue
             unfinished += 1
-            # After the last poll, the error has the obstacles.
+            # Print no progress on the last poll, because the timeout error lists what each order is waiting for.
             if order.obstacle not in printed and not is_last and unfinished <= _POLLED:
                 printed.add(order.obstacle)
                 subject = f" for {order.ref.workflow_id}" if len(awaited) > 1 else ""
@@ -179,7 +181,8 @@ async def _read_obstacle(reach: CliClients, awaited: _AwaitedOrder) -> str:
             raise CommandError(f"{ref.workflow_id} was deleted")
         raise await lookup.missing(reach, ref)
     if awaits_deletion and awaited.uid not in ("", raw["metadata"]["uid"]):
-        return ""  # it was deleted and created again
+        # The UID has changed, so the awaited order was deleted, and this is a new one with the same name.
+        return ""
     awaited.uid = raw["metadata"]["uid"]
     obstacle = _obstacle(awaited.kind, raw, awaited.goal)
     if not obstacle:
@@ -209,5 +212,6 @@ def _obstacle(kind: Kind, raw: Object, goal: WaitGoal) -> str:
     if condition.observed_generation not in (None, raw["metadata"].get("generation")):
         return "its last change has not been reconciled yet"
     if goal == WaitGoal(READY) and order.deleting:
-        return order.cause  # its condition is True until the teardown begins
+        # Never treat a deleted order as Ready, although its condition stays True until the teardown starts.
+        return order.cause
     return "" if condition.status == goal.status else order.cause

@@ -111,7 +111,8 @@ def tracer_provider(otlp_endpoint: str | None, resource: Resource) -> TracerProv
     provider = TracerProvider(sampler, resource, shutdown_on_exit=False)
     provider.add_span_processor(OrderAttribute())
     if otlp_endpoint:
-        from worker.runtime.telemetry.spans import QuietSpanExporter  # the exporter is slow to import
+        # Import the exporter only when it is needed, because it is slow to load.
+        from worker.runtime.telemetry.spans import QuietSpanExporter
 
         provider.add_span_processor(BatchSpanProcessor(QuietSpanExporter(otlp_endpoint)))
     return provider

@@ -126,7 +126,8 @@ def _attributes(info: activity.Info) -> dict[str, str | int]:
     attributes: dict[str, str | int] = {"attempt": info.attempt}
     if info.workflow_id and info.workflow_run_id:
         attributes |= {"workflow_id": info.workflow_id, "run_id": info.workflow_run_id}
-        with suppress(ValueError):  # not an order's workflow, so only the ids are recorded
+        # Parsing fails if the workflow does not belong to an order. The span then gets only the IDs.
+        with suppress(ValueError):
             attributes |= OrderRef.parse(info.workflow_id).model_dump(exclude={"made_on"})
     return attributes
 

@@ -45,7 +45,9 @@ class WorkflowTracing(WorkflowInboundInterceptor):
         super().init(_Outbound(outbound, self))
 
     async def execute_workflow(self, input: ExecuteWorkflowInput) -> Any:
-        if not self._triggered:  # signals that came with the start, or before it, are handled first and are newer
+        # Use the trace header of the workflow start only if no signal was handled before it, because a signal's header
+        # is newer.
+        if not self._triggered:
             self._signalled(input.headers)
         return await super().execute_workflow(input)
 

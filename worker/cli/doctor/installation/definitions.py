@@ -31,7 +31,8 @@ async def outdated(cluster: Cluster) -> list[str]:
     """Returns a warning for each CRD that lacks such a field. Another check reports a CRD that is missing."""
     warnings = []
     with suppress(ClusterError):
-        schemas = await cluster.schemas(KEYSTONE_PROJECT)  # those of the whole API group
+        # This request returns the schemas of all kinds in the API group, not only that of KeystoneProject.
+        schemas = await cluster.schemas(KEYSTONE_PROJECT)
         for kind, fields, consequence in _PROTECTING:
             with suppress(KeyError):
                 known = schemas[f"io.c5c3.{kind.version}.{kind.kind}"]["properties"]["spec"]["properties"]

@@ -112,7 +112,8 @@ async def _admitted(cluster: Cluster, orders: Sequence[Order]) -> list[Order]:
     try:
         listed = await cluster.list(CONTROL_PLANE)
     except ClusterError:
-        return []  # the checks of the planes report it
+        # Ignore the error, because the ControlPlane checks report it.
+        return []
     return systems.admitted(orders, [ControlPlane.model_validate(raw) for raw in listed["items"]])
 
 
@@ -124,7 +125,7 @@ async def _is_served(cluster: Cluster, kind: Kind, namespace: str) -> bool | Non
         except ClusterError as error:
             if error.status != 403:
                 raise
-            # The product's own ServiceAccount may only get some kinds.
+            # Fall back to `get`, because the operator's ServiceAccount has no `list` permission for some kinds.
             await cluster.get(kind, namespace, _UNUSED_NAME)
     except NotServed:
         return False

@@ -25,7 +25,7 @@ async def find(reach: CliClients, run: Installation) -> tuple[Client, CommandLin
 
     Another Temporal may answer at either, so the id of the namespace is compared.
     """
-    # Any other address in the Lease is not the server of `run`.
+    # Use the Lease's address only if it is loopback, because the Temporal of `c5c3-orders run` listens nowhere else.
     named = [run.temporal_address] if run.temporal_address.startswith("127.0.0.1:") else []
     for address in dict.fromkeys([*named, reach.settings.temporal_address]):
         place = {"temporal_address": address, "temporal_namespace": run.temporal_namespace}

@@ -121,7 +121,8 @@ async def checks(cluster: Cluster, settings: CommandLineSettings, account: str, 
 
     results = await check(needed_at_home(namespace), "deploy/rbac/management.yaml", "rbac.create=true")
     if settings.serve_planes:
-        # The other rules of that file are for the secret store, which a plane gets only with OpenBao's address.
+        # In planes.yaml, the rules for other API groups serve to create the secret store, so they are required only if
+        # an OpenBao URL is configured.
         rights = [
             right for right in _granted(_objects("planes")) if settings.planes_openbao_url or right.group == _OURS
         ]

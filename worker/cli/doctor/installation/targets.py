@@ -36,7 +36,8 @@ async def checks(clusters: Clusters, registry: Registry, installed: Installation
     if not names:
         return [ok(AREA, "no target cluster is registered")]
     planes: list[ControlPlane] = []
-    with suppress(ClusterError):  # reported by the checks of planes
+    # Ignore errors here, because the ControlPlane checks report them.
+    with suppress(ClusterError):
         planes = await planes_of(clusters)
     silent = installed.silent_clusters.split(",") if installed else []
     results = await asyncio.gather(

@@ -143,8 +143,10 @@ async def _workers(client: Client, task_queue: str) -> Check:
     async for run in client.list_workflows(_OPEN.format(task_queue), page_size=_NAMED_RUNS, limit=_NAMED_RUNS):
         described = await _described(client, run.id)
         if described is None or failing_runs.is_failing(described):
-            continue  # a stuck run answers no query, however healthy the workers are
-        # A query goes to the queue of the worker that has the run in memory, which the history names.
+            # Try another workflow, because a stuck one cannot answer a query even if the workers are healthy.
+            continue
+        # Temporal sends a query to the sticky queue of the worker that has cached the workflow, so find that queue in
+        # the history.
         events = (await client.get_workflow_handle(run.id).fetch_history()).events
         queues = [event.workflow_task_scheduled_event_attributes.task_queue for event in events]
         own = next((queue for queue in reversed(queues) if queue.name), task_queue)
@@ -153,10 +155,12 @@ async def _workers(client: Client, task_queue: str) -> Check:
         try:
             await client.get_workflow_handle(run.id).query("describe", rpc_timeout=_ANSWER)
         except CannotOpen:
-            pass  # a worker responded, with an encrypted payload
+            # The response cannot be decrypted, but it still proves that a worker is running.
+            pass
         except (RPCError, WorkflowQueryFailedError) as error:
             if isinstance(error, RPCError) and error.status == RPCStatusCode.NOT_FOUND:
-                break  # it ended just now
+                # The workflow has just finished, so this error says nothing about the workers.
+                break
             message = error.message if isinstance(error, RPCError) else str(error)
             return fail(AREA, f"no worker responded to a query for {run.id} ({message}); {last}", _START)
         text = f"workers are polling {task_queue} and responding ({time.monotonic() - began:.2f} s)"
@@ -188,7 +192,7 @@ async def runs_of(
     listed_at      when the listing of the orders began
     watcher_since  when the active watcher took its Lease
     """
-    # Temporal's list lags, so each mismatch is confirmed by its workflow id.
+    # Temporal's workflow list can be out of date, so the checks below confirm each mismatch by its workflow ID.
     started = {run.id: run.start_time async for run in client.list_workflows(_OPEN.format(task_queue))}
     running = set(started)
     served = [order for order in listed.orders if order.needs_run] + missed_turn(listed.orders)
@@ -197,7 +201,7 @@ async def runs_of(
     if backlog:
         text = f"the watcher has just started, and {len(backlog)} of {len(served)} orders have no workflow yet"
         checks.append(warn(AREA, text, "run `c5c3-orders doctor` again in a few minutes"))
-    # The order of a later run may have been made after the listing.
+    # Do not report recently started workflows as orphaned, because their orders may be newer than the order list.
     later = {run for run, start in started.items() if listed_at and start > listed_at - _CLOCK_SKEW}
     checks += await _runs_without_order(client, listed, running - later)
     return checks or [ok(AREA, f"all {len(served)} orders have a running workflow, and no workflow is orphaned")]
@@ -240,12 +244,14 @@ def _has_just_completed(run: WorkflowExecutionDescription, ordered: datetime) ->
 
 async def _runs_without_order(client: Client, listed: OrderList, running: set[str]) -> list[Check]:
     unread_clusters = {failure.cluster for failure in listed.unread}
-    if any(failure.what == TARGETS for failure in listed.unread):  # no target cluster was read
+    # If the registrations could not be read, treat every target cluster as unread.
+    if any(failure.what == TARGETS for failure in listed.unread):
         unread_clusters |= {workflow_id.partition("@")[2] for workflow_id in running}
     checks = []
     for workflow_id in sorted(running - {order.ref.workflow_id for order in listed.orders}):
         if workflow_id.startswith(f"{CONTROL_PLANE.kind}:"):
-            continue  # planes are not listed here, and have their own checks
+            # Skip ControlPlane workflows, because `listed` contains no ControlPlanes. They are checked separately.
+            continue
         if _ours(workflow_id, unread_clusters) and await _is_open(client, workflow_id):
             command = f"{_workflow_command(client, 'signal', workflow_id)} --name resync"
             remedy = f"the workflow will finish when the watcher next starts. To finish it now: {command}"

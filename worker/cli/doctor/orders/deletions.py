@@ -32,7 +32,7 @@ def stuck(orders: Sequence[Order], seconds: float) -> list[Check]:
         if order.finalized and order.deleting is not None and order.deleting < since:
             subject = f"{order.kind} {order.ref.key} on {order.cluster}"
             text = f"{subject} has been terminating for {age(order.deleting)}: {order.message}"
-            # The installation is not at fault if the tenant has paused the order, or has orders that refer to it.
+            # Only warn if the tenant blocks the deletion, by pausing the order or by keeping orders that refer to it.
             is_tenants = order.reason == PAUSED or any(reason.startswith(_BLOCKED) for reason in order.reasons)
             result = warn if is_tenants else fail
             checks.append(result(AREA, text, f"c5c3-orders explain {order.kind} {order.place}"))
@@ -51,7 +51,8 @@ async def without_namespace(clusters: Clusters, registry: Registry, orders: Sequ
             cluster = await clusters.get(name)
             return await namespaces.has_outlived(cluster, registry.resources[order.kind], namespace, order.name)
         except ClusterError:
-            return False  # reported by the checks of that cluster
+            # Ignore the error, because the checks for that cluster report it.
+            return False
 
     answers = await in_batches(is_force_deleted(*key) for key in places)
     return {key: places[key] for key, is_gone in zip(places, answers, strict=True) if is_gone}

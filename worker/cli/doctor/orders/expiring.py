@@ -47,7 +47,8 @@ def _warning(fact: str, dated: Sequence[tuple[datetime, str]]) -> Check:
 
 
 async def _lockouts(management: Cluster) -> list[Lockout]:
-    with suppress(ClusterError):  # the check of the lockouts reports the error
+    # Ignore errors here, because the lockout check reports them.
+    with suppress(ClusterError):
         leases = (await management.list(LEASE, labels=LABELS))["items"]
         return list(filter(None, map(Lockout.of, leases)))
     return []

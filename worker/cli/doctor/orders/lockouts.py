@@ -19,9 +19,9 @@ async def checks(management: Cluster) -> list[Check]:
     ]
     if not lockouts:
         return []
-    # A Lease in any other namespace may be a tenant's invention.
+    # Report only lockouts in a ControlPlane's namespace, because a tenant could forge a Lease anywhere else.
     planes = (await management.list(CONTROL_PLANE, metadata_only=True))["items"]
-    # A lockout covers all planes of its namespace, so any of their names selects it.
+    # One ControlPlane name per namespace is enough, because a lockout covers all ControlPlanes in its namespace.
     names = {plane["metadata"]["namespace"]: plane["metadata"]["name"] for plane in planes}
     return [_check(each.of_plane(names[each.plane_namespace])) for each in lockouts if each.plane_namespace in names]
 

@@ -126,7 +126,8 @@ def checks(unserved: Collection[Kind], orders: Sequence[Order]) -> list[Check]:
         if not missing:
             continue
         needing = list(filter(system.needed_by, orders))
-        if missing == [kinds.KORC_ROLE_ASSIGNMENT] and not needing:  # the first team will need it
+        # Warn about a missing RoleAssignment CRD even if no order uses it yet, because the first team will need it.
+        if missing == [kinds.KORC_ROLE_ASSIGNMENT] and not needing:
             results.append(warn(AREA, role_assignment.NO_LOGINS, system.remedy))
         elif len(missing) == len(system.resources):
             fact = f"{system.name} is not installed"

@@ -63,7 +63,8 @@ def _has_own_pause(order: Order) -> bool:
 def is_frozen(order: Order) -> bool:
     """True if the plane does not consent to the order. A namespace that is revoked has a check of its own."""
     if order.deleting:
-        return False  # a frozen order can be deleted
+        # Do not report an order that is being deleted, because being frozen does not block its deletion.
+        return False
     entries = (remedy(order.kind, condition.type, condition.reason) for condition in conditions_of(order.raw))
     return any(entry is not None and entry.frozen for entry in entries)
 
@@ -71,10 +72,12 @@ def is_frozen(order: Order) -> bool:
 def _needs_platform_team(order: Order) -> bool:
     """True if a step has failed, or if a wait that only the platform team can end has lasted."""
     if order.deleting or order.kind == CONTROL_PLANE.kind or ACCESS_REVOKED in order.reasons:
-        return False  # each has a check of its own
+        # Other checks report deletions, ControlPlanes and revoked access.
+        return False
     for condition in conditions_of(order.raw):
         if condition.type == READY or condition.reason != order.reason:
-            continue  # later conditions only wait for the first
+            # Look only at the condition with the order's main reason, because later conditions just wait for that one.
+            continue
         if condition.reason.endswith("Error"):
             return True
         entry = remedy(order.kind, condition.type, condition.reason)
@@ -89,7 +92,8 @@ def _waits_for_keystone(order: Order, kind: OrderKind) -> bool:
         return False
     conditions = conditions_of(order.raw)
     if any(condition.reason.endswith("Error") for condition in conditions):
-        return False  # a step has failed, and its message quotes the API server or OpenBao
-    # A network error of External Secrets reads like one of K-ORC.
+        # A failed step quotes an error from the API server or OpenBao, which says nothing about Keystone.
+        return False
+    # Ignore messages from External Secrets, because its network errors look like K-ORC's.
     messages = [condition.message for condition in conditions if "External Secrets" not in condition.message]
     return any(map(korc.reports_outage, messages))

@@ -92,7 +92,8 @@ async def checks(management: Cluster, refs: Sequence[BrokerRef], vhosts: Vhosts)
         aliases = {other for other in inventories if inventory.is_same_broker(inventories[other])}
         if ref != min(aliases):
             continue
-        # A RabbitmqCluster that did not answer may stand for this broker too, so its User objects count.
+        # Exclude only Users that are known to be on another broker, because an unreachable RabbitmqCluster may refer to
+        # this one.
         elsewhere = inventories.keys() - aliases
         declared = {IssuedUser.of_child(child) for child in users if _broker_of(child) not in elsewhere}
         ordered = {name: child for alias in aliases for name, child in vhosts.get(alias, {}).items()}
@@ -121,7 +122,8 @@ async def _check_broker(
         if after.permissions[user.name] != {user.vhost}:
             doubtful.append(_warn_of_other_vhosts(ref, user))
         elif vhost is not None and user.generation > max(newest.get(user.vhost, 0), revoked(vhost)):
-            # The order has neither replaced nor revoked this user, so only its User object may have been lost.
+            # The order has neither replaced nor revoked this user, so it may still be in use although its User object
+            # is missing.
             doubtful.append(_warn_of_possible_use(ref, user, vhost))
         else:
             deletable.append(user.name)

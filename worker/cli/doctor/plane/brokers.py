@@ -61,7 +61,7 @@ async def connect(
     except broker.NoBroker as error:
         raise Unreachable(str(error).removesuffix("."), gone=error.gone) from None
     if _is_service(located.bus.management_url) and "KUBERNETES_SERVICE_HOST" not in os.environ:
-        # Outside the cluster the name may lead to another server, which would receive the administrator's password.
+        # Outside the cluster, the Service name could resolve to another server, which would receive the admin password.
         raise Unreachable("its management API is reachable only from inside the cluster")
     try:
         async with located.api() as api:

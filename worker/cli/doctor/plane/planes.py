@@ -108,7 +108,8 @@ async def _bundles(clusters: Clusters, plane: ControlPlane) -> list[Check]:
                 " to tenant Secrets, and a process cannot start with an environment variable larger than 128 KiB"
             )
             remedy = "keep only the certificates that the server's chain needs"
-            if plane.external:  # such a plane has no database, so this is Keystone's bundle
+            # A ControlPlane with an external Keystone has no database, so the bundle must be Keystone's.
+            if plane.external:
                 remedy += f", and run {settings.plane_update(plane.key, '--cacert FILE')}"
             checks.append(fail(AREA, text, remedy))
     return checks
@@ -146,7 +147,8 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
             )
         )
     condition = find(plane.status.conditions, ADMIN_CREDENTIAL_READY)
-    # A plane for databases may also declare a Keystone that nothing runs, and have a condition set by hand.
+    # A database-only ControlPlane may declare a Keystone that is never deployed. Recognize it by DBCredentialsReady,
+    # which is then set manually.
     only_infrastructure = _has_only_infrastructure(plane) or (not plane.external and plane.db_credentials_ready)
     if condition is None and only_infrastructure:
         return [*checks, ok(AREA, f"{plane.key}: has no admin credential, and provides only databases or vhosts")]
@@ -192,7 +194,8 @@ async def _application_credential(clusters: Clusters, plane: ControlPlane) -> li
         return []
     try:
         async with stored_credential.korcs_cloud(clusters.management, probed_login.as_probed(plane, record)) as cloud:
-            if cloud.has_password:  # the user's own Secret has been edited since the probe
+            # Skip the check if the Secret was changed to contain a password after the operator last probed it.
+            if cloud.has_password:
                 return []
             session, token = await asyncio.to_thread(login.connect, cloud, _LOGIN_SECONDS)
             user_id = str(token.user_id)
@@ -230,7 +233,8 @@ async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
             checks.append(fail(AREA, text, "check mariadb-operator and the MariaDB server"))
     except Exception as error:
         if isinstance(error, NotServed) and not plane.keystone_cluster:
-            return checks  # the absent operator has a line of its own
+            # Another check already reports that mariadb-operator is not installed.
+            return checks
         where = f"Keystone's cluster {plane.keystone_cluster}" if plane.keystone_cluster else "the management cluster"
         text = f"{plane.key}: the shared MariaDB could not be read on {where}: {cause(error)}"
         remedy = "check that the cluster is registered and reachable, and has the MariaDB CRD"
@@ -249,7 +253,8 @@ async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
 def _not_onboarded(plane: ControlPlane) -> Check:
     text = f"{plane.key}: DBCredentialsReady is not True"
     condition = find(plane.status.conditions, DB_CREDENTIALS_READY)
-    if not _has_only_infrastructure(plane):  # the plane's own operator sets the condition
+    # For this type of ControlPlane, another operator sets the condition, so suggest the onboarding command.
+    if not _has_only_infrastructure(plane):
         remedy = f"run {ONBOARDING}, as described in docs/how-to/databases-and-vhosts.md"
         return fail(AREA, text, remedy)
     if condition is None:

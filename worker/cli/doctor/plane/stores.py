@@ -77,7 +77,7 @@ async def _stores(management: Cluster, plane: ControlPlane, needing: Sequence[Or
     namespaces = [""]
     if kind is SECRET_STORE:
         namespaces = list(dict.fromkeys((plane.namespace, *plane.spec.korc.service_registrations.allowed_namespaces)))
-    # A plane may list 2,000 namespaces, so there is one request, and one line for each fault.
+    # A ControlPlane may allow 2,000 namespaces, so list all stores in one request and group the results by problem.
     listed = await management.list(kind, name=ref["name"])
     stores = {store["metadata"].get("namespace", ""): store for store in listed["items"]}
 
@@ -88,7 +88,8 @@ async def _stores(management: Cluster, plane: ControlPlane, needing: Sequence[Or
     checks = []
     if missing := [namespace for namespace in namespaces if namespace not in stores]:
         own = [order for order in needing if order.control_plane == plane.key]
-        hits_all = missing[0] in ("", plane.namespace)  # the cluster-wide store, or the plane's own
+        # All orders are affected if the cluster-wide store, or the one in the ControlPlane's namespace, is missing.
+        hits_all = missing[0] in ("", plane.namespace)
         affected = [order for order in own if hits_all or order.namespace in missing]
         fact = f"{subject(missing)} does not exist"
         checks.append(systems.absence(AREA, fact, systems.STORE_DISABLES, affected, _creating_stores([plane])))
@@ -112,7 +113,9 @@ async def _openbao(management: Cluster, planes: list[ControlPlane]) -> list[Chec
         try:
             servers.add((await bao_of(management, plane.store_ref, plane.namespace)).server)
         except OpenBaoError as error:
-            if plane.issues_credentials:  # only for databases does the worker itself talk to OpenBao
+            # The error matters only for database credentials, because the worker contacts OpenBao directly only for
+            # those.
+            if plane.issues_credentials:
                 unusable.append(fail(AREA, f"{plane.key}: {error}"))
     results = await asyncio.gather(*map(health, sorted(servers)))
     return [*unusable, *(check for result in results for check in result)]
@@ -143,7 +146,8 @@ async def health(server: str) -> list[Check]:
         return [_unchecked(server, error)]
     except (aiohttp.ClientConnectorError, TimeoutError) as error:
         if isinstance(error.__cause__, ConnectionResetError):
-            # OpenBao itself completes the handshake or sends an alert, even while it is sealed.
+            # A reset points to a proxy, because OpenBao itself completes the TLS handshake or sends an alert even when
+            # sealed.
             text = f"OpenBao at {server} may be sealed or down behind a proxy: the TLS handshake was interrupted"
             return [warn(AREA, text, _CHECK_SEAL)]
         where = urlsplit(server).netloc
