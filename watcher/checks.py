@@ -32,11 +32,11 @@ async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: R
     for source in sources_of(registry):
         result = await _list_with_retries(cluster, source.kind, None, _NOTHING)
         if result is ListResult.UNKNOWN_KIND and source.is_order:
-            raise _missing_crd(source.kind, settings)
+            raise _missing_crd_error(source.kind, settings)
         if result is ListResult.UNKNOWN_KIND:
             _log_missing_kind(source.kind)
         elif result is ListResult.FORBIDDEN:
-            missing.append(_name(source.kind))
+            missing.append(_resource_name(source.kind))
 
     result = await _list_with_retries(cluster, SECRET, settings.clusters_namespace, REGISTRATION_LABEL | _NOTHING)
     if result is ListResult.UNKNOWN_KIND:
@@ -57,10 +57,10 @@ async def _list_with_retries(cluster: Cluster, kind: Kind, namespace: str | None
     try:
         return await until_answered(partial(try_list, cluster, kind, namespace, labels))
     except ClusterError as error:
-        raise _unusable(error) from None
+        raise _unusable_cluster_error(error) from None
 
 
-def _missing_crd(kind: Kind, settings: WatcherSettings) -> CannotStart:
+def _missing_crd_error(kind: Kind, settings: WatcherSettings) -> CannotStart:
     install = install_command(settings.serve_planes or "NAMESPACE", settings.operator_namespace)
     return CannotStart(
         f"the management cluster has no CRD for {kind.kind} ({kind.api_version}): install the"
@@ -69,7 +69,7 @@ def _missing_crd(kind: Kind, settings: WatcherSettings) -> CannotStart:
 
 
 def _log_missing_kind(kind: Kind) -> None:
-    _log.debug("the CRD of %s is not installed; retrying every minute", _name(kind))
+    _log.debug("the CRD of %s is not installed; retrying every minute", _resource_name(kind))
 
 
 async def _check_lease(cluster: Cluster, settings: WatcherSettings) -> None:
@@ -82,10 +82,10 @@ async def _check_lease(cluster: Cluster, settings: WatcherSettings) -> None:
                 " the watcher's identity (get, create and update on leases there), set C5C3_OPERATOR_NAMESPACE to the"
                 " watcher's namespace, or set C5C3_LEADER_ELECTION=false"
             ) from None
-        raise _unusable(error) from None
+        raise _unusable_cluster_error(error) from None
 
 
-def _unusable(error: ClusterError) -> CannotStart:
+def _unusable_cluster_error(error: ClusterError) -> CannotStart:
     if error.status == 401:
         return CannotStart(
             "the management cluster rejected the watcher's credentials (401): check the kubeconfig in"
@@ -94,5 +94,5 @@ def _unusable(error: ClusterError) -> CannotStart:
     return CannotStart(f"the management cluster cannot be used: {error}")
 
 
-def _name(kind: Kind) -> str:
+def _resource_name(kind: Kind) -> str:
     return f"{kind.plural}.{kind.group}" if kind.group else kind.plural

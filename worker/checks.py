@@ -44,7 +44,7 @@ async def check_cluster(
     """Raises CannotStart if a required kind cannot be read, or if CobaltCore is serving the same cluster."""
     await _wait_for_cluster(cluster, settings, patience)
     needed = tuple(dict.fromkeys((*registry.definitions(), CONTROL_PLANE, KORC_PROJECT)))
-    if missing := await _unserved(cluster, needed, settings.operator_namespace):
+    if missing := await _describe_missing_crds(cluster, needed, settings.operator_namespace):
         command = install_command(settings.serve_planes or "NAMESPACE", settings.operator_namespace)
         raise CannotStart(
             f"the management cluster has no CRD for {missing}: install the order CRDs from deploy/crds, and K-ORC's"
@@ -54,10 +54,10 @@ async def check_cluster(
     # Do not report a missing Region CRD: endpoints are then created without a region.
     known = (*needed, KORC_REGION)
     others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE) if kind.group and kind not in known]
-    if missing := await _unserved(cluster, others, settings.operator_namespace):
+    if missing := await _describe_missing_crds(cluster, others, settings.operator_namespace):
         _log.info("the management cluster has no CRD for %s: orders that need these kinds will report it", missing)
     if not settings.serve_beside_reference:
-        await _check_alone(cluster, settings.reference_namespace)
+        await _check_cobaltcore_stopped(cluster, settings.reference_namespace)
 
 
 async def _wait_for_cluster(cluster: Cluster, settings: WorkerSettings, patience: float) -> None:
@@ -68,7 +68,7 @@ async def _wait_for_cluster(cluster: Cluster, settings: WorkerSettings, patience
     except ClusterError as error:
         where = f"the kubeconfig {settings.kubeconfig}" if settings.kubeconfig else "the pod's ServiceAccount"
         if error.status == 403:
-            raise _forbidden(LEASE, error) from None
+            raise _permission_error(LEASE, error) from None
         if error.status == 401:
             raise CannotStart(
                 f"the management cluster rejected the worker's credentials (401): check {where}"
@@ -76,7 +76,7 @@ async def _wait_for_cluster(cluster: Cluster, settings: WorkerSettings, patience
         raise CannotStart(f"the management cluster cannot be used: {error}; check {where}") from None
 
 
-async def _unserved(cluster: Cluster, kinds: Sequence[Kind], namespace: str) -> str:
+async def _describe_missing_crds(cluster: Cluster, kinds: Sequence[Kind], namespace: str) -> str:
     """Returns the kinds that are not served, as text for a message."""
     missing = []
     for kind in kinds:
@@ -85,17 +85,17 @@ async def _unserved(cluster: Cluster, kinds: Sequence[Kind], namespace: str) -> 
                 missing.append(f"{kind.kind} ({kind.api_version})")
         except ClusterError as error:
             if error.status == 403:
-                raise _forbidden(kind, error) from None
+                raise _permission_error(kind, error) from None
             raise
     return ", ".join(missing)
 
 
-def _forbidden(kind: Kind, error: ClusterError) -> CannotStart:
+def _permission_error(kind: Kind, error: ClusterError) -> CannotStart:
     where = "bind the roles in deploy/rbac to the worker's identity"
     return CannotStart(f"no permission to read {kind.plural}.{kind.group}: {where} ({error})")
 
 
-async def _check_alone(cluster: Cluster, namespace: str) -> None:
+async def _check_cobaltcore_stopped(cluster: Cluster, namespace: str) -> None:
     """Raises CannotStart if CobaltCore is renewing its Lease."""
     holder, renewed = await renewal(cluster, namespace, REFERENCE_LEASE)
     if renewed:

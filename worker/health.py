@@ -54,12 +54,12 @@ class PollerCheck:
         if not self._worker.is_running or self._worker.is_shutdown:
             return "the worker is not running"
         if time.monotonic() >= self._until:
-            self._answer = await self._ask()
+            self._answer = await self._check_pollers()
             self._until = time.monotonic() + _KEPT_SECONDS
         return self._answer
 
-    async def _ask(self) -> str:
-        questions = (self._ask_about(queue_type, queue) for queue_type, queue in _QUEUES.items())
+    async def _check_pollers(self) -> str:
+        questions = (self._check_queue_pollers(queue_type, queue) for queue_type, queue in _QUEUES.items())
         try:
             # Add an overall timeout, because the RPC timeout does not cover connecting, which hangs if packets are
             # dropped.
@@ -68,7 +68,7 @@ class PollerCheck:
             return f"cannot list the task queue's pollers in Temporal: no response within {_ANSWER_SECONDS} s"
         return next((why for why in answers if why), "")
 
-    async def _ask_about(self, queue_type: str, queue: TaskQueueType.ValueType) -> str:
+    async def _check_queue_pollers(self, queue_type: str, queue: TaskQueueType.ValueType) -> str:
         # Get the client from the worker each time, because it is replaced when the TLS files are rotated.
         client = self._worker.client
         request = DescribeTaskQueueRequest(

@@ -105,7 +105,7 @@ async def serve(
         await unless_stopped(stop, temporal.check_search_attributes(client))
 
         openbao = OpenBao(settings.service_account_token_file)
-        options = _options(settings)
+        options = _step_options(settings)
         activities = assembly.activities_over(clusters, openbao, registry, options=options)
         worker = assembly.build(client, settings, [*registry.workflows, LockoutRun], activities)
         polling = health.PollerCheck(worker, identity)
@@ -184,7 +184,7 @@ class Readiness:
         return await self._check() if self._check else self._step
 
 
-def _options(settings: WorkerSettings) -> StepOptions:
+def _step_options(settings: WorkerSettings) -> StepOptions:
     limits = {"connections": settings.vhost_connection_limit, "queues": settings.vhost_queue_limit}
     return StepOptions(
         backup=settings.backup,

@@ -80,7 +80,7 @@ class OtherInstallations:
         Without `take_over`, it also raises for an idle Lease of an installation with an external Temporal, because the
         workers of that installation may still be running.
         """
-        for lease in await self._leases():
+        for lease in await self._list_other_leases():
             namespace = lease["metadata"]["namespace"]
             if not Installation.of(lease).is_run and not take_over:
                 raise CannotStart(
@@ -101,12 +101,12 @@ class OtherInstallations:
         """
         while True:
             with suppress(ClusterError):
-                for meta in (lease["metadata"] for lease in await self._leases()):
+                for meta in (lease["metadata"] for lease in await self._list_other_leases()):
                     if meta["resourceVersion"] not in self._stopped:
                         return f"another installation has started, with the Lease {meta['namespace']}/{NAME}"
             await asyncio.sleep(_OTHERS_SECONDS)
 
-    async def _leases(self) -> list[Object]:
+    async def _list_other_leases(self) -> list[Object]:
         if not self._may_list:
             return []
         try:

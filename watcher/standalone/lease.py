@@ -40,7 +40,7 @@ class SoleLeader(Leader):
         self._previous: Object | None = None
 
     @property
-    def _where(self) -> str:
+    def _lease_description(self) -> str:
         return f"the Lease {self._namespace}/{NAME}"
 
     async def acquire(self, waiting: Callable[[str], None]) -> None:
@@ -51,7 +51,7 @@ class SoleLeader(Leader):
                 break
             if self._error and not self._error.transient:
                 raise CannotStart(
-                    f"{self._where} cannot be acquired ({self._error}): `c5c3-orders run` needs get, create"
+                    f"{self._lease_description} cannot be acquired ({self._error}): `c5c3-orders run` needs get, create"
                     " and update on leases"
                     " in that namespace, which must exist"
                 )
@@ -72,8 +72,8 @@ class SoleLeader(Leader):
                         limit.reschedule(began + allowed)
                     elif asleep:
                         limit.reschedule((limit.when() or began) - asleep)
-                return f"{self._where} was taken by {self._holder or 'another installation'}"
-        return f"{self._where} could not be renewed for {allowed:g} s"
+                return f"{self._lease_description} was taken by {self._holder or 'another installation'}"
+        return f"{self._lease_description} could not be renewed for {allowed:g} s"
 
     def seconds_until_alone(self) -> float:
         """Returns how many seconds to wait for the last steps of the installation whose Lease was taken over.
@@ -88,10 +88,13 @@ class SoleLeader(Leader):
 
     def _why_waiting(self) -> str:
         if self._previous is None or self._is_failing:
-            return f"waiting for {self._where}"
+            return f"waiting for {self._lease_description}"
         if Installation.of(self._previous).is_run:
-            return f"waiting for {self._where}, which is held by another `c5c3-orders run`: {self._holder}"
-        return f"waiting for {self._where}, which {self._holder} holds: stop that installation's watchers and workers"
+            return f"waiting for {self._lease_description}, which is held by another `c5c3-orders run`: {self._holder}"
+        return (
+            f"waiting for {self._lease_description}, which {self._holder} holds:"
+            " stop that installation's watchers and workers"
+        )
 
     def _may_create(self) -> bool:
         # If the Lease was deleted, its holder keeps reconciling and recreates it, so wait until its term has expired.

@@ -61,11 +61,11 @@ def run(settings: RunSettings, options: RunOptions) -> NoReturn:
             "ignoring %s: `c5c3-orders run` uses a built-in Temporal server and always uses leader election",
             ", ".join(options.ignored),
         )
-    uvloop.run(_Run(settings, options, telemetry).until_exit())
+    uvloop.run(_StandaloneProcess(settings, options, telemetry).until_exit())
     raise AssertionError("until_exit ends the process")
 
 
-class _Run:
+class _StandaloneProcess:
     def __init__(self, settings: RunSettings, options: RunOptions, telemetry: providers.Telemetry) -> None:
         self._settings = settings
         self._options = options
@@ -90,10 +90,10 @@ class _Run:
         except StopRequested:
             _log.info("stop requested during startup")
         except Exception as error:
-            _report(error)
+            _log_failure(error)
             code = 1
         else:
-            await self._serve(clusters)
+            await self._run_worker(clusters)
         await self._release()
         await asyncio.to_thread(self._telemetry.shutdown)
         start.leave(code)
@@ -136,7 +136,7 @@ class _Run:
 
         signaller = TemporalSignaller(client, settings.task_queue)
         registry = self._registry(planes=bool(settings.serve_planes))
-        self._start_part(self._watch(for_watcher, signaller, registry, namespace_id))
+        self._start_part(self._run_watcher(for_watcher, signaller, registry, namespace_id))
         if self._server.ui:
             _log.info("Temporal is at %s, and its UI at %s", self._server.address, self._server.ui)
         else:
@@ -162,11 +162,13 @@ class _Run:
             await asyncio.sleep(seconds)
         return leader
 
-    async def _watch(self, cluster: Cluster, signaller: TemporalSignaller, registry: Registry, temporal_id: str) -> str:
+    async def _run_watcher(
+        self, cluster: Cluster, signaller: TemporalSignaller, registry: Registry, temporal_id: str
+    ) -> str:
         await watcher.lead(cluster, signaller, self._settings, registry, self._watcher_health, temporal_id)
         return "the watcher exited"
 
-    async def _serve(self, clusters: Clusters) -> None:
+    async def _run_worker(self, clusters: Clusters) -> None:
         """Runs the worker until a requested stop."""
         try:
             registry = self._registry(planes=True)
@@ -174,7 +176,7 @@ class _Run:
         except StopRequested:
             _log.info("stop requested during startup")
         except Exception as error:
-            _report(error)
+            _log_failure(error)
             self._fail()
 
     async def _release(self) -> None:
@@ -200,7 +202,7 @@ class _Run:
                     "%s; shutting down. Orders are not reconciled until `c5c3-orders run` is restarted", await ended
                 )
             except Exception as error:
-                _report(error)
+                _log_failure(error)
             self._fail()
 
         self._parts.append(asyncio.create_task(followed(part)))
@@ -248,7 +250,7 @@ class _Run:
         return served_kinds(namespaces, rotations=self._settings.serves_rotations)
 
 
-def _report(error: Exception) -> None:
+def _log_failure(error: Exception) -> None:
     if isinstance(error, _EXPECTED):
         _log.critical("%s", error)
     else:

@@ -109,7 +109,7 @@ class TemporalServer:
         An answer on the port would prove nothing, because another Temporal may have taken it meanwhile.
         """
         try:
-            flags = [_NO_NEWS] if _NO_NEWS in await asyncio.to_thread(self._help) else []
+            flags = [_NO_NEWS] if _NO_NEWS in await asyncio.to_thread(self._read_help_text) else []
             port = choose_port(options.port, TEMPORAL_PORT, "--port")
             self.address = f"{HOST}:{port}"
             if options.ui:
@@ -118,7 +118,7 @@ class TemporalServer:
                 flags.append(f"--ui-port={ui_port}")
             else:
                 flags.append("--headless")
-            self._spawn([*flags, f"--port={port}", *_flags(namespace)])
+            self._spawn([*flags, f"--port={port}", *_server_flags(namespace)])
         except (OSError, subprocess.TimeoutExpired) as error:
             raise CannotStart(f"{self._program} cannot be run ({error}): {_GET_IT}") from None
         waits = [asyncio.create_task(event.wait()) for event in (self._listening, self._ended)]
@@ -147,7 +147,7 @@ class TemporalServer:
         if self._process is not None:
             self._process.wait()
 
-    def _help(self) -> str:
+    def _read_help_text(self) -> str:
         argv = [self._program, "server", "start-dev", "--help"]
         result = subprocess.run(
             argv, stdin=subprocess.DEVNULL, capture_output=True, env=_environment(), timeout=_START_SECONDS, check=False
@@ -167,9 +167,9 @@ class TemporalServer:
             errors="replace",
             process_group=self._guard.pid,
         )
-        threading.Thread(target=self._follow, args=(self._process, asyncio.get_running_loop()), daemon=True).start()
+        threading.Thread(target=self._log_output, args=(self._process, asyncio.get_running_loop()), daemon=True).start()
 
-    def _follow(self, process: subprocess.Popen[str], loop: asyncio.AbstractEventLoop) -> None:
+    def _log_output(self, process: subprocess.Popen[str], loop: asyncio.AbstractEventLoop) -> None:
         """Logs the server's output until it ends."""
         assert process.stdout is not None
         for line in filter(None, map(str.strip, process.stdout)):
@@ -205,7 +205,7 @@ async def shorten_retention(client: Client) -> str:
     return answer.namespace_info.id
 
 
-def _flags(namespace: str) -> list[str]:
+def _server_flags(namespace: str) -> list[str]:
     flags = [f"--ip={HOST}", "--log-level=error", "--disable-config-file", "--disable-config-env"]
     if namespace != "default":
         flags.append(f"--namespace={namespace}")

@@ -44,13 +44,13 @@ _SELECTION = (
 )
 
 
-def _positional(metavar: str, *, required: bool = False) -> Argument:
+def _order_argument(metavar: str, *, required: bool = False) -> Argument:
     return Argument(["args"], nargs=-1, required=required, metavar=metavar, shell_complete=verbs.complete_order)
 
 
-def _list(name: str, text: str, *, in_context: bool) -> Verb:
+def _list_command(name: str, text: str, *, in_context: bool) -> Verb:
     options = [
-        _positional("[KIND[,KIND]... | ORDER...]"),
+        _order_argument("[KIND[,KIND]... | ORDER...]"),
         Option(["--kind"], metavar="KIND", shell_complete=verbs.complete_kind, help="Only orders of this kind."),
         verbs.namespace("Only orders in this namespace."),
         *_FILES,
@@ -64,16 +64,16 @@ def _list(name: str, text: str, *, in_context: bool) -> Verb:
     return Verb(name, text, options, partial(resolve.listed, in_context=in_context))
 
 
-def _on_order(name: str, text: str, *options: Option, default_kind: str = "") -> Verb:
+def _order_command(name: str, text: str, *options: Option, default_kind: str = "") -> Verb:
     """Returns a command that acts on one order. All of those take the same arguments."""
     text += f"\n\n{_ORDER}"
     if default_kind:
         text += f" The default KIND is {default_kind}."
-    params = [_positional("ORDER", required=True), *PLACE, *options, output()]
+    params = [_order_argument("ORDER", required=True), *PLACE, *options, output()]
     return Verb(name, text, params, partial(resolve.one_order, default_kind))
 
 
-def _program(name: str, package: str, text: str) -> click.Command:
+def _passthrough_command(name: str, package: str, text: str) -> click.Command:
     """Returns a command that passes all its arguments, including --help, to `python -m PACKAGE`."""
 
     def start(argv: Sequence[str]) -> None:
@@ -123,20 +123,20 @@ def _version_option(ctx: Context, _: Parameter, wanted: bool) -> None:
 
 _FOR_TENANTS = (
     new,
-    _list(
+    _list_command(
         "list",
         "List orders in all namespaces and clusters.\n\nAlso lists the ControlPlanes that c5c3-orders manages.",
         in_context=False,
     ),
-    _list("get", "Like list, but defaults to the current namespace.", in_context=True),
-    _on_order("explain", "Show an order's conditions, suggested fixes, child objects and steps."),
-    _on_order("describe", "Alias for explain."),
+    _list_command("get", "Like list, but defaults to the current namespace.", in_context=True),
+    _order_command("explain", "Show an order's conditions, suggested fixes, child objects and steps."),
+    _order_command("describe", "Alias for explain."),
     Verb(
         "wait",
         f"Wait until orders are Ready or deleted.\n\n{_ORDER} With --all, -A, -l or --plane, you can specify kinds but"
         " not names. -n alone selects all orders in that namespace.",
         [
-            _positional("[ORDER...]"),
+            _order_argument("[ORDER...]"),
             *PLACE,
             *_FILES,
             Option(["--all", "everything"], is_flag=True, help="Select all orders in the namespace."),
@@ -157,16 +157,16 @@ _FOR_TENANTS = (
         "credentials",
         f"Print one key of an order's Secret, using your own permissions.\n\n{_ORDER} The default KEY is"
         " clouds.yaml for Keystone credentials, transport_url for a RabbitMQVhost, and url for a MariaDBDatabase.",
-        [_positional("ORDER [KEY]", required=True), *PLACE],
+        [_order_argument("ORDER [KEY]", required=True), *PLACE],
         resolve.order_and_key,
     ),
-    _on_order(
+    _order_command(
         "resync",
         "Reconcile an order now, check Keystone for drift, and show the result.",
         verbs.duration("--timeout", "2m", "How long to wait, such as 30s or 5m."),
         Option(["--no-wait"], is_flag=True, help="Do not wait for the result."),
     ),
-    _on_order(
+    _order_command(
         "rotate",
         "Replace an order's credential.",
         TIMEOUT,
@@ -177,9 +177,11 @@ _FOR_TENANTS = (
         ),
         default_kind=KEYSTONE_SERVICE.kind,
     ),
-    _on_order("refresh", "Fetch a new credential for a MariaDBDatabase.", TIMEOUT, default_kind=MARIADB_DATABASE.kind),
-    _on_order("pause", "Pause reconciliation of an order, including its deletion."),
-    _on_order("unpause", "Resume a paused order."),
+    _order_command(
+        "refresh", "Fetch a new credential for a MariaDBDatabase.", TIMEOUT, default_kind=MARIADB_DATABASE.kind
+    ),
+    _order_command("pause", "Pause reconciliation of an order, including its deletion."),
+    _order_command("unpause", "Resume a paused order."),
 )
 _FOR_PLATFORM_TEAMS = (
     install,
@@ -268,12 +270,12 @@ _FOR_PLATFORM_TEAMS = (
             output(),
         ],
     ),
-    _program("openbao", "deploy.openbao", "Prepare OpenBao's mounts, roles and policies."),
+    _passthrough_command("openbao", "deploy.openbao", "Prepare OpenBao's mounts, roles and policies."),
 )
 _PROGRAMS = (
-    _program("run", "watcher.standalone", "Run the worker, the watcher and a built-in Temporal server."),
-    _program("worker", "worker", "Run the worker, which reconciles orders."),
-    _program("watcher", "watcher", "Run the watcher, which signals changes to the workflows."),
+    _passthrough_command("run", "watcher.standalone", "Run the worker, the watcher and a built-in Temporal server."),
+    _passthrough_command("worker", "worker", "Run the worker, which reconciles orders."),
+    _passthrough_command("watcher", "watcher", "Run the watcher, which signals changes to the workflows."),
 )
 _OTHERS = (
     click.Command(

@@ -119,7 +119,7 @@ class WaitGoal(NamedTuple):
     status: str = "True"
 
 
-def _spellings(known: Sequence[Kind]) -> dict[str, str]:
+def _kinds_by_spelling(known: Sequence[Kind]) -> dict[str, str]:
     """Returns each kind's name by the spellings that kubectl accepts, such as `ksuser` and `keystoneusers.c5c3.io`."""
     spellings = {}
     for kind in known:
@@ -132,7 +132,7 @@ def _spellings(known: Sequence[Kind]) -> dict[str, str]:
 
 def kind(known: Sequence[Kind], text: str) -> str:
     """Returns the kind's name for any of its spellings: `KeystoneUser` for `ksuser`."""
-    spellings = _spellings(known)
+    spellings = _kinds_by_spelling(known)
     word = CONTROL_PLANE.plural if text.lower() in _PLANE_ALIASES else text.lower()
     if word in spellings:
         return spellings[word]
@@ -226,7 +226,7 @@ def _kind_and_place(
         return parts
 
     first = parts[0].lower()
-    is_kind = first in _spellings(known)
+    is_kind = first in _kinds_by_spelling(known)
     if first in _PLANE_ALIASES and not default_kind:
         # Read `plane` as a kind, except in `rotate plane/owner`. ControlPlanes cannot be rotated, so there it is a
         # namespace.
@@ -250,7 +250,7 @@ def _kind_and_place(
 
     # The argument is incomplete. If it seems to start with a kind, let `order` report the exact problem: a misspelled
     # kind, a missing name or a missing namespace.
-    if is_kind or difflib.get_close_matches(first, _spellings(known)):
+    if is_kind or difflib.get_close_matches(first, _kinds_by_spelling(known)):
         return parts
     raise click.UsageError(f"No kind specified in {word!r}. Use {FORMS}.")
 
@@ -291,11 +291,11 @@ def assignment(text: str) -> Assignment:
     if not re.fullmatch("[-a-z0-9*]+", name):
         raise click.BadParameter(f"{text!r} is not NAMESPACE or NAMESPACE=ROLE,ROLE, as in books=member,reader.")
     role_names = tuple(filter(None, map(str.strip, roles.split(","))))
-    checked_name = _prefix(name) if "*" in name else object_name(name)
+    checked_name = _validate_prefix(name) if "*" in name else object_name(name)
     return Assignment(checked_name, "" if cluster == MANAGEMENT else cluster, role_names)
 
 
-def _prefix(text: str) -> str:
+def _validate_prefix(text: str) -> str:
     if len(text) > 63 or not re.fullmatch(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?-\*", text):
         raise click.BadParameter(
             f"{text!r} is not a valid prefix. Use a name of at most 61 characters followed by '-*', as in 'pr-*'."

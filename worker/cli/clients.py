@@ -43,13 +43,15 @@ def cause(error: Exception) -> str:
 
     The text of an unexpected error is left out, because it may quote a credential.
     """
-    if isinstance(error, BadKubeconfig | UnregisteredCluster | ClusterError | CommandError) or _is_temporals(error):
+    if isinstance(error, BadKubeconfig | UnregisteredCluster | ClusterError | CommandError) or _is_temporal_error(
+        error
+    ):
         return str(error)
     _log.debug("%s", "".join(traceback.format_tb(error.__traceback__)))
     return f"unexpected data ({type(error).__name__}); check the server's address, or set C5C3_LOG_LEVEL=debug"
 
 
-def _is_temporals(error: Exception) -> bool:
+def _is_temporal_error(error: Exception) -> bool:
     from temporalio.service import RPCError
 
     from activities.clients.encryption import CannotOpen
@@ -163,7 +165,7 @@ class CliClients:
 
         async with self._lock:
             if self._client is None:
-                identity = f"c5c3-orders@{socket.gethostname()}:{_user()}"
+                identity = f"c5c3-orders@{socket.gethostname()}:{_local_user_name()}"
                 keyless = dataclasses.replace(pydantic_data_converter, payload_codec=Keyless())
                 converter = None if self.settings.payload_keys_dir else keyless
                 self._client = await temporal.connect(self.settings, identity=identity, wait=False, converter=converter)
@@ -177,7 +179,7 @@ class CliClients:
         return f"{self.ui}/namespaces/{self.settings.temporal_namespace}/workflows/{escaped}/{run_id}/timeline"
 
 
-def _user() -> str:
+def _local_user_name() -> str:
     try:
         return getpass.getuser()
     except (KeyError, OSError):

@@ -57,11 +57,11 @@ def run(name: str, registry: Registry | None, params: dict[str, Any]) -> Any:
 
     ui = params.pop("temporal_ui", None) or ""
     kubeconfig, context = params.pop("kubeconfig"), params.pop("context")
-    reach = CliClients(registry, loaded.for_cluster(kubeconfig, context), kubeconfig, context, ui)
+    clients = CliClients(registry, loaded.for_cluster(kubeconfig, context), kubeconfig, context, ui)
     if order := params.pop("order", None):
         params["ref"] = OrderRef(**order._asdict())
 
-    return run_connected(reach, lambda: function(reach, **params))
+    return run_connected(clients, lambda: function(clients, **params))
 
 
 def checked_settings(**flags: str | None) -> CommandLineSettings:
@@ -72,11 +72,11 @@ def checked_settings(**flags: str | None) -> CommandLineSettings:
         raise CommandError(str(error), 2) from None
 
 
-def run_connected(reach: CliClients, work: Callable[[], Awaitable[T]]) -> T:
+def run_connected(clients: CliClients, work: Callable[[], Awaitable[T]]) -> T:
     """Runs `work`, and then closes the connections. Raises CommandError for any failure."""
 
     async def connected() -> T:
-        async with reach:
+        async with clients:
             return await work()
 
     try:
@@ -87,5 +87,5 @@ def run_connected(reach: CliClients, work: Callable[[], Awaitable[T]]) -> T:
         from temporalio.service import RPCError
 
         if isinstance(error, RPCError):
-            raise CommandError(f"Temporal at {reach.settings.temporal_address}: {error.message}") from None
+            raise CommandError(f"Temporal at {clients.settings.temporal_address}: {error.message}") from None
         raise CommandError(cause(error)) from None

@@ -24,8 +24,8 @@ MAIN_KEYS = ("clouds.yaml", "transport_url", "url")
 """The keys that hold a whole login. A Secret has at most one."""
 
 
-async def run(reach: CliClients, *, ref: OrderRef, key: str) -> int:
-    data = await delivered(reach, ref)
+async def run(clients: CliClients, *, ref: OrderRef, key: str) -> int:
+    data = await delivered(clients, ref)
     chosen = key or next((name for name in MAIN_KEYS if name in data), "")
     keys = ", ".join(sorted(data))
     if not chosen:
@@ -42,38 +42,38 @@ async def run(reach: CliClients, *, ref: OrderRef, key: str) -> int:
     return 0
 
 
-async def delivered(reach: CliClients, ref: OrderRef) -> dict[str, str]:
+async def delivered(clients: CliClients, ref: OrderRef) -> dict[str, str]:
     """Returns the data of the order's Secret, in base64. Raises CommandError if the order has delivered none."""
-    kind = reach.registry[ref.kind]
+    kind = clients.registry[ref.kind]
     name = delivered_name(ref)
-    if not _delivers(kind, ref, name):
-        others = ", ".join(other.name for other in reach.registry if _delivers(other, ref, name))
+    if not _delivers_secret(kind, ref, name):
+        others = ", ".join(other.name for other in clients.registry if _delivers_secret(other, ref, name))
         raise CommandError(f"a {ref.kind} does not deliver a Secret. These kinds do: {others}", 2)
     if ref.cluster:
         remedy = f"omit {ref.cluster}, and connect to that cluster directly with --context or --kubeconfig"
         raise CommandError(
             f"credentials are read with your own permissions, not through a cluster registration: {remedy}", 2
         )
-    cluster = await lookup.home(reach, ref)
-    order = orders.order_of(kind.resource, MANAGEMENT, await lookup.existing(reach, cluster, ref))
+    cluster = await lookup.home(clients, ref)
+    order = orders.order_of(kind.resource, MANAGEMENT, await lookup.existing(clients, cluster, ref))
     try:
         secret = await cluster.get(SECRET, ref.namespace, name)
     except ClusterError as error:
         if forbidden(error):
             raise CommandError(f"you do not have permission to read the Secret {ref.namespace}/{name}") from None
         raise
-    if secret is None or not secret.get("data") or not _is_own(kind, ref, order.uid, secret):
+    if secret is None or not secret.get("data") or not _is_delivered_by_order(kind, ref, order.uid, secret):
         raise CommandError(f"{ref.workflow_id} has not delivered a Secret ({order.cause})")
     if not order.ready:
         complain(f"warning: {ref.workflow_id} is not Ready, so the credential may not work ({order.cause})")
     return dict(secret["data"])
 
 
-def _delivers(kind: OrderKind, ref: OrderRef, name: str) -> bool:
+def _delivers_secret(kind: OrderKind, ref: OrderRef, name: str) -> bool:
     return any(marked == name for _, marked in kind.marks(ref, "").also)
 
 
-def _is_own(kind: OrderKind, ref: OrderRef, uid: str, secret: Object) -> bool:
+def _is_delivered_by_order(kind: OrderKind, ref: OrderRef, uid: str, secret: Object) -> bool:
     """True if this order has delivered the Secret.
 
     A Secret of that name may also come from a person, or from an order of another kind that has the same name.

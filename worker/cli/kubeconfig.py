@@ -67,7 +67,7 @@ def merged(paths: str) -> dict[str, Any] | None:
             for section, key in _SECTIONS.items():
                 known = {entry["name"] for entry in result.setdefault(section, [])}
                 result[section] += [
-                    {"name": entry["name"], key: _anchored(entry.get(key) or {}, file.parent)}
+                    {"name": entry["name"], key: _resolve_paths(entry.get(key) or {}, file.parent)}
                     for entry in content.get(section) or []
                     if entry["name"] not in known
                 ]
@@ -78,7 +78,7 @@ def merged(paths: str) -> dict[str, Any] | None:
     return result or None
 
 
-def _anchored(fields: dict[str, Any], folder: Path) -> dict[str, Any]:
+def _resolve_paths(fields: dict[str, Any], folder: Path) -> dict[str, Any]:
     """Returns a cluster's or user's fields with their paths resolved against `folder`, where the kubeconfig is."""
     resolved: dict[str, Any] = {
         key: str(folder / value) if key in _FILES and value else value for key, value in fields.items()

@@ -20,10 +20,10 @@ _SIMILAR = 0.75
 _MOST_SUGGESTIONS = 3
 
 
-async def home(reach: CliClients, ref: OrderRef) -> Cluster:
+async def home(clients: CliClients, ref: OrderRef) -> Cluster:
     """Returns the order's cluster. Raises CommandError if the order cannot be served there."""
-    clusters = await reach.clusters()
-    if ref.cluster and not reach.kinds[ref.kind].on_targets:
+    clusters = await clients.clusters()
+    if ref.cluster and not clients.kinds[ref.kind].on_targets:
         raise CommandError(f"a {ref.kind} exists only on the management cluster")
     try:
         served = await orders.served_in(clusters, ref.cluster)
@@ -42,27 +42,27 @@ async def home(reach: CliClients, ref: OrderRef) -> Cluster:
     return await clusters.get(ref.cluster)
 
 
-async def existing(reach: CliClients, cluster: Cluster, ref: OrderRef) -> Object:
+async def existing(clients: CliClients, cluster: Cluster, ref: OrderRef) -> Object:
     """Returns the order's object. Raises CommandError if it does not exist."""
-    if raw := await cluster.get(reach.kinds[ref.kind], ref.namespace, ref.name):
+    if raw := await cluster.get(clients.kinds[ref.kind], ref.namespace, ref.name):
         return raw
-    raise await missing(reach, ref)
+    raise await missing(clients, ref)
 
 
-async def missing(reach: CliClients, ref: OrderRef) -> CommandError:
+async def missing(clients: CliClients, ref: OrderRef) -> CommandError:
     """Returns the error for an order that does not exist, with suggestions."""
     where = ref.cluster or f"the {MANAGEMENT} cluster"
-    return CommandError(f"there is no {ref.kind} {ref.key} on {where}{did_you_mean(await similar(reach, ref))}")
+    return CommandError(f"there is no {ref.kind} {ref.key} on {where}{did_you_mean(await similar(clients, ref))}")
 
 
 def did_you_mean(workflow_ids: tuple[str, ...]) -> str:
     return f". Did you mean {' or '.join(workflow_ids)}?" if workflow_ids else ""
 
 
-async def similar(reach: CliClients, ref: OrderRef) -> tuple[str, ...]:
+async def similar(clients: CliClients, ref: OrderRef) -> tuple[str, ...]:
     """Returns the workflow ids of the closest orders of any kind, namespace and cluster. Slow clusters are left out."""
-    clusters = await reach.clusters()
-    kinds = list(reach.kinds.values())
+    clusters = await clients.clusters()
+    kinds = list(clients.kinds.values())
     candidates: set[OrderRef] = set()
 
     async def search(cluster: str) -> None:
@@ -87,9 +87,9 @@ async def similar(reach: CliClients, ref: OrderRef) -> tuple[str, ...]:
     return tuple(workflow_id for _, _, workflow_id in sorted(ranked)[:_MOST_SUGGESTIONS])
 
 
-async def names(reach: CliClients, *, kind: str, namespace: str, cluster: str | None) -> list[str]:
+async def names(clients: CliClients, *, kind: str, namespace: str, cluster: str | None) -> list[str]:
     """Returns the names for tab completion. Without a namespace they read NAMESPACE/NAME."""
     async with asyncio.timeout(_SEARCH_SECONDS):
-        clusters = await reach.clusters()
-        listed = await orders.listed(clusters, [reach.kinds[kind]], namespace or None, cluster or MANAGEMENT)
+        clusters = await clients.clusters()
+        listed = await orders.listed(clusters, [clients.kinds[kind]], namespace or None, cluster or MANAGEMENT)
     return [order.name if namespace else order.ref.key for order in listed.orders]

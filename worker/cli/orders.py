@@ -342,7 +342,7 @@ def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is
     unmet = [condition for condition in conditions if condition.type != READY and condition.status != "True"]
     if unmet:
         first = unmet[0]
-        if ready is None or ready.message in _summaries(unmet):
+        if ready is None or ready.message in _redundant_ready_messages(unmet):
             return first.reason, first.message
         # Show both messages, because Ready reports something else: a pause, an error or a deletion.
         return first.reason, f"{ready.message.removesuffix('.')}. {first.message}"
@@ -355,7 +355,7 @@ def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is
     return "Deleting", ready.message
 
 
-def _summaries(unmet: Sequence[Condition]) -> set[str]:
+def _redundant_ready_messages(unmet: Sequence[Condition]) -> set[str]:
     """Returns the messages of `Ready` that would only repeat or list these unmet conditions.
 
     Any other message of `Ready` has news of its own, such as a pause, and is worth showing.

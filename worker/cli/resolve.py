@@ -45,7 +45,7 @@ def listed(ctx: Context, *, in_context: bool) -> None:
     if files and (args or kind):
         raise click.UsageError("--filename cannot be used with KIND or ORDER.")
     if files:
-        orders = _in_files(ctx, files, recursive, namespace, cluster)
+        orders = _orders_in_files(ctx, files, recursive, namespace, cluster)
     elif arguments.names_orders(args):
         orders = [
             arguments.order(known, of_order, namespace, cluster, lambda: selection.namespace, any_namespace=True)
@@ -77,7 +77,7 @@ def awaited(ctx: Context) -> None:
     if files and (args or selects):
         raise click.UsageError("--filename cannot be used with ORDER, --all, --all-namespaces, --selector or --plane.")
     if files:
-        ctx.params["named"] = _in_files(ctx, files, recursive, namespace, cluster)
+        ctx.params["named"] = _orders_in_files(ctx, files, recursive, namespace, cluster)
     elif selects:
         if arguments.names_orders(args):
             raise click.UsageError("--all, --all-namespaces, --selector and --plane accept kinds, but not names.")
@@ -130,7 +130,7 @@ def _selection(ctx: Context, default_cluster: str, *, in_context: bool) -> Selec
     )
 
 
-def _in_files(
+def _orders_in_files(
     ctx: Context, paths: Sequence[str], recursive: bool, namespace: str | None, cluster: str | None
 ) -> list[OrderName]:
     from worker.cli.waiting import files

@@ -21,11 +21,11 @@ def readable(message: str) -> str:
     # The split returns [text, separator, body, separator, body, ...], so the bodies are at even indexes from 2.
     for number in range(2, len(parts), 2):
         body = parts[number]
-        parts[number] = _of_page(body) if body.startswith("<") else _of_error(body)
+        parts[number] = _html_page_text(body) if body.startswith("<") else _json_error_text(body)
     return "".join(parts)
 
 
-def _of_error(body: str) -> str:
+def _json_error_text(body: str) -> str:
     try:
         answer, end = json.JSONDecoder().raw_decode(body)
         error = answer["error"]
@@ -35,7 +35,7 @@ def _of_error(body: str) -> str:
     return text + body[end:].lstrip("\n") if text else body
 
 
-def _of_page(body: str) -> str:
+def _html_page_text(body: str) -> str:
     page, *after = _END_OF_PAGE.split(body, maxsplit=1)
     title = _TITLE.search(page)
     text = " ".join(html.unescape(title[1] if title else _TAG.sub(" ", page)).split())

@@ -67,11 +67,11 @@ class MainGroup(OrderedGroup):
         ctx.meta["json"] = bool(re.search(r" (-[Aw]*o[ =]?|--output[ =])json ", f" {' '.join(args)} "))
         # Remove the `=` from `-n=shop` as kubectl does, because click would read the value as `=shop`.
         args = [re.sub("^(-[no])=(?=.)", r"\1", arg) for arg in args]
-        with self._reported(ctx):
-            return super().parse_args(ctx, _command_first(args))
+        with self._report_errors(ctx):
+            return super().parse_args(ctx, _move_command_first(args))
 
     def invoke(self, ctx: Context) -> Any:
-        with self._reported(ctx):
+        with self._report_errors(ctx):
             return super().invoke(ctx)
 
     def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
@@ -84,7 +84,7 @@ class MainGroup(OrderedGroup):
         return super().resolve_command(ctx, args)
 
     @contextmanager
-    def _reported(self, ctx: Context) -> Iterator[None]:
+    def _report_errors(self, ctx: Context) -> Iterator[None]:
         try:
             yield
         except click.ClickException as error:
@@ -93,7 +93,7 @@ class MainGroup(OrderedGroup):
             ctx.exit(130)
 
 
-def _command_first(args: list[str]) -> list[str]:
+def _move_command_first(args: list[str]) -> list[str]:
     """Moves the command in front of the options: `-n shop list -o json` becomes `list -n shop -o json`.
 
     The result is empty if the arguments have no command.

@@ -33,8 +33,8 @@ def read(settings: ConnectionSettings) -> TemporalCredentials:
     """Reads the API key and the TLS files for Temporal. Either implies TLS. Raises BadCredentials."""
     try:
         api_key = _api_key(settings)
-        ca = _authority(settings.temporal_tls_ca)
-        (cert, key) = _pair(settings)
+        ca = _read_ca_bundle(settings.temporal_tls_ca)
+        (cert, key) = _read_client_key_pair(settings)
     except OSError as error:
         raise BadCredentials(
             f"{error.filename} cannot be read ({error.strerror}): mount the Secret that contains it"
@@ -55,7 +55,7 @@ def _api_key(settings: ConnectionSettings) -> str | None:
         raise BadCredentials(f"{source} {error}: it must contain the API key") from None
 
 
-def _authority(file: Path | None) -> bytes | None:
+def _read_ca_bundle(file: Path | None) -> bytes | None:
     if file is None:
         return None
     try:
@@ -68,12 +68,12 @@ def _authority(file: Path | None) -> bytes | None:
     return content
 
 
-def _pair(settings: ConnectionSettings) -> tuple[bytes, bytes] | tuple[None, None]:
+def _read_client_key_pair(settings: ConnectionSettings) -> tuple[bytes, bytes] | tuple[None, None]:
     cert = settings.temporal_tls_cert
     key = settings.temporal_tls_key
     if cert is None or key is None:
         return None, None
-    pair = _pem("C5C3_TEMPORAL_TLS_CERT", cert), _pem("C5C3_TEMPORAL_TLS_KEY", key)
+    pair = _read_pem("C5C3_TEMPORAL_TLS_CERT", cert), _read_pem("C5C3_TEMPORAL_TLS_KEY", key)
     try:
         with nameless(pair[0]) as cert_file, nameless(pair[1]) as key_file:
             ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(cert_file, key_file)
@@ -85,7 +85,7 @@ def _pair(settings: ConnectionSettings) -> tuple[bytes, bytes] | tuple[None, Non
     return pair
 
 
-def _pem(setting: str, file: Path) -> bytes:
+def _read_pem(setting: str, file: Path) -> bytes:
     try:
         return text_files.pem(text_files.read(file))
     except text_files.UnreadableContent as error:

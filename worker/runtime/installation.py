@@ -45,14 +45,14 @@ class Installation:
     @classmethod
     def of(cls, lease: Object) -> Installation:
         annotations = lease["metadata"].get("annotations") or {}
-        if annotations.get(_TERM) != _term(lease):
+        if annotations.get(_TERM) != _leadership_term(lease):
             return cls()
-        return cls(**{field.name: annotations.get(_key(field.name), field.default) for field in fields(cls)})
+        return cls(**{field.name: annotations.get(_annotation_key(field.name), field.default) for field in fields(cls)})
 
     def named_in(self, lease: Object) -> Object:
         """Returns the Lease with this installation's annotations, marked as valid for the current holder's term."""
-        ours = {_key(field.name): getattr(self, field.name) for field in fields(self)}
-        annotations = {**(lease["metadata"].get("annotations") or {}), **ours, _TERM: _term(lease)}
+        ours = {_annotation_key(field.name): getattr(self, field.name) for field in fields(self)}
+        annotations = {**(lease["metadata"].get("annotations") or {}), **ours, _TERM: _leadership_term(lease)}
         kept = {key: value for key, value in annotations.items() if value or key not in ours}
         return {**lease, "metadata": {**lease["metadata"], "annotations": kept}}
 
@@ -66,11 +66,11 @@ async def read(cluster: Cluster, namespace: str) -> Installation | None:
     return Installation.of(lease) if lease else None
 
 
-def _key(field: str) -> str:
+def _annotation_key(field: str) -> str:
     return "c5c3.io/" + field.replace("_", "-")
 
 
-def _term(lease: Object) -> str:
+def _leadership_term(lease: Object) -> str:
     """Returns how often the Lease has changed its holder, which identifies the current holder's term.
 
     An earlier release raises this number too but leaves our annotations alone, so the number shows if they are stale.

@@ -112,14 +112,14 @@ async def connect(
             if not wait:
                 raise TemporalUnusable(
                     f"Temporal at {settings.temporal_address} is unreachable{route}{credentials.hint(error, login)}"
-                    f" ({_cause(error)}): check the address"
+                    f" ({_short_cause(error)}): check the address"
                 ) from None
             _log.warning(
                 "waiting for Temporal at %s%s, retrying in %g s: %s",
                 settings.temporal_address,
                 route + credentials.hint(error, login),
                 pause,
-                _cause(error),
+                _short_cause(error),
             )
         await asyncio.sleep(pause)
         pause = min(pause * 2, _LONGEST_PAUSE)
@@ -233,7 +233,7 @@ def _proxy(address: str) -> HttpConnectProxyConfig | None:
     return HttpConnectProxyConfig(f"{url.host_subcomponent}:{url.port}", login)
 
 
-def _cause(error: Exception) -> str:
+def _short_cause(error: Exception) -> str:
     """Returns a short cause. The SDK's text is a dump of nested Rust errors, with the innermost last."""
     text = " ".join(str(error).split())
     for pattern, cause in _CAUSES.items():

@@ -35,20 +35,20 @@ class SelectedOrder:
     gone  it was deleted meanwhile, and `raw` is its last state
     """
 
-    def __init__(self, reach: CliClients, cluster: Cluster, ref: OrderRef, raw: Object) -> None:
+    def __init__(self, clients: CliClients, cluster: Cluster, ref: OrderRef, raw: Object) -> None:
         self.ref = ref
-        self.kind = reach.registry[ref.kind]
+        self.kind = clients.registry[ref.kind]
         self.raw = raw
         self.gone = False
-        self._reach = reach
+        self._clients = clients
         self._cluster = cluster
         self._handled_before = self.status.get(LAST_RESYNC)
 
     @classmethod
-    async def read(cls, reach: CliClients, ref: OrderRef) -> Self:
+    async def read(cls, clients: CliClients, ref: OrderRef) -> Self:
         """Reads the order. Raises CommandError if it does not exist."""
-        cluster = await lookup.home(reach, ref)
-        return cls(reach, cluster, ref, await lookup.existing(reach, cluster, ref))
+        cluster = await lookup.home(clients, ref)
+        return cls(clients, cluster, ref, await lookup.existing(clients, cluster, ref))
 
     @property
     def order(self) -> Order:
@@ -134,7 +134,7 @@ class SelectedOrder:
 
     def suggest(self, verb: str) -> str:
         """Returns a command for this order. It repeats --context, because another cluster may have the same order."""
-        options = kubeconfig.options(*self._reach.cluster_options)
+        options = kubeconfig.options(*self._clients.cluster_options)
         return shlex.join(("c5c3-orders", verb, self.ref.workflow_id, *options))
 
     def keeps_changing(self) -> CommandError:

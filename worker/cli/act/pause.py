@@ -24,18 +24,18 @@ class PauseResult(Model):
     changed: bool
 
 
-async def pause(reach: CliClients, *, ref: OrderRef, output: str) -> int:
-    subject = await SelectedOrder.read(reach, ref)
+async def pause(clients: CliClients, *, ref: OrderRef, output: str) -> int:
+    subject = await SelectedOrder.read(clients, ref)
     result = await _set_paused(subject, paused=True)
     _print(result, "paused" if result.changed else "already paused", output)
     _warn_of_expiry(subject)
     return 0
 
 
-async def unpause(reach: CliClients, *, ref: OrderRef, output: str) -> int:
-    subject = await SelectedOrder.read(reach, ref)
+async def unpause(clients: CliClients, *, ref: OrderRef, output: str) -> int:
+    subject = await SelectedOrder.read(clients, ref)
     result = await _set_paused(subject, paused=False)
-    await _warn_of_paused_plane(reach, *plane_of(subject.raw))
+    await _warn_of_paused_plane(clients, *plane_of(subject.raw))
     _print(result, "unpaused" if result.changed else "was not paused", output)
     return 0
 
@@ -71,9 +71,9 @@ def _warn_of_expiry(subject: SelectedOrder) -> None:
         )
 
 
-async def _warn_of_paused_plane(reach: CliClients, namespace: str, name: str) -> None:
+async def _warn_of_paused_plane(clients: CliClients, namespace: str, name: str) -> None:
     # Skip the warning if the read fails, because tenants have no permission to read the ControlPlane.
     with suppress(ClusterError):
-        plane = await (await reach.clusters()).management.get(CONTROL_PLANE, namespace, name)
+        plane = await (await clients.clusters()).management.get(CONTROL_PLANE, namespace, name)
         if plane and is_paused(plane["metadata"].get("annotations")):
             complain(f"ControlPlane {namespace}/{name} also has the annotation {PAUSED}, so the order stays paused")

@@ -43,8 +43,8 @@ class ResyncResult(Model):
         return 0 if reasons.isdisjoint({*findings.REASONS, findings.UNCHECKED}) else 1
 
 
-async def run(reach: CliClients, *, ref: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
-    result = await _resync(reach, ref, None if no_wait else timeout)
+async def run(clients: CliClients, *, ref: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
+    result = await _resync(clients, ref, None if no_wait else timeout)
     if output in show.DATA:
         show.data(result, output)
     else:
@@ -52,17 +52,17 @@ async def run(reach: CliClients, *, ref: OrderRef, timeout: float, no_wait: bool
     return result.exit_code
 
 
-async def _resync(reach: CliClients, ref: OrderRef, seconds: float | None) -> ResyncResult:
+async def _resync(clients: CliClients, ref: OrderRef, seconds: float | None) -> ResyncResult:
     """Requests a full reconciliation and, if `seconds` is given, waits for its result. Raises CommandError."""
     try:
-        subject = await SelectedOrder.read(reach, ref)
-        if await updates.is_needed(reach, subject):
-            return await _by_temporal(reach, ref, seconds)
-        await _request(subject)
+        subject = await SelectedOrder.read(clients, ref)
+        if await updates.is_needed(clients, subject):
+            return await _resync_via_temporal(clients, ref, seconds)
+        await _request_resync(subject)
     except (BadKubeconfig, ClusterError) as error:
-        if not await updates.can_replace(reach, error):
+        if not await updates.can_replace(clients, error):
             raise
-        return await _by_temporal(reach, ref, seconds)
+        return await _resync_via_temporal(clients, ref, seconds)
     if seconds is None:
         return ResyncResult(order=ref.workflow_id)
     if await subject.cannot_answer():
@@ -71,14 +71,16 @@ async def _resync(reach: CliClients, ref: OrderRef, seconds: float | None) -> Re
     asks_keystone = subject.kind.inspection is not None
     try:
         async with waiting(f"the result. {_ONCE_A_MINUTE}" if asks_keystone else "a worker to respond", seconds):
-            await _answer(subject)
+            await _wait_for_answer(subject)
     except TimeoutError:
         hint = f". {_ONCE_A_MINUTE}, so the result can take 90 seconds" if asks_keystone else ""
         raise CommandError(subject.unanswered(seconds) + hint) from None
-    return ResyncResult(order=ref.workflow_id, found=await _with_detail(reach, _described(subject)))
+    return ResyncResult(
+        order=ref.workflow_id, found=await _with_workflow_details(clients, _describe_from_status(subject))
+    )
 
 
-async def _request(subject: SelectedOrder) -> None:
+async def _request_resync(subject: SelectedOrder) -> None:
     ref = subject.ref
     if not subject.kind.selects(subject.raw):
         raise CommandError(f"{ref.workflow_id} is managed by another operator")
@@ -90,7 +92,7 @@ async def _request(subject: SelectedOrder) -> None:
     raise subject.keeps_changing()
 
 
-async def _answer(subject: SelectedOrder) -> None:
+async def _wait_for_answer(subject: SelectedOrder) -> None:
     while not (subject.is_answered or _is_released(subject)):
         if subject.is_withdrawn:
             await subject.request({})
@@ -102,23 +104,23 @@ def _is_released(subject: SelectedOrder) -> bool:
     return subject.gone or (subject.order.deleting is not None and not subject.order.finalized)
 
 
-async def _by_temporal(reach: CliClients, ref: OrderRef, seconds: float | None) -> ResyncResult:
+async def _resync_via_temporal(clients: CliClients, ref: OrderRef, seconds: float | None) -> ResyncResult:
     if seconds is None:
-        await updates.signal_resync(reach, ref)
+        await updates.signal_resync(clients, ref)
         return ResyncResult(order=ref.workflow_id)
     deadline = time.monotonic() + seconds
-    described = await updates.update(reach, ref, "resync_now", Described, seconds)
+    described = await updates.update(clients, ref, "resync_now", Described, seconds)
     if described.pending:
-        described = await _once_answered(reach, ref, max(round(deadline - time.monotonic()), 0))
+        described = await _once_answered(clients, ref, max(round(deadline - time.monotonic()), 0))
     return ResyncResult(order=ref.workflow_id, found=described)
 
 
-async def _once_answered(reach: CliClients, ref: OrderRef, seconds: float) -> Described:
+async def _once_answered(clients: CliClients, ref: OrderRef, seconds: float) -> Described:
     """Queries the order's run until its check of Keystone is complete, and returns the result. Raises CommandError.
 
     The update `resync_now` can return before that, because an order asks Keystone at most once a minute.
     """
-    handle = (await reach.temporal()).get_workflow_handle(ref.workflow_id)
+    handle = (await clients.temporal()).get_workflow_handle(ref.workflow_id)
     try:
         async with waiting(f"the result. {_ONCE_A_MINUTE}", seconds):
             while True:
@@ -132,7 +134,7 @@ async def _once_answered(reach: CliClients, ref: OrderRef, seconds: float) -> De
         ) from None
 
 
-def _described(subject: SelectedOrder) -> Described:
+def _describe_from_status(subject: SelectedOrder) -> Described:
     """Returns the result of the last reconciliation, as far as the status has it."""
     order = subject.order
     phase = display.phase(ReconcileResult(tearing_down=subject.gone or order.deleting is not None))
@@ -154,16 +156,16 @@ def _described(subject: SelectedOrder) -> Described:
     return Described(order=subject.ref.workflow_id, phase=phase, verdicts=verdicts, ready=order.ready, note=note)
 
 
-async def _with_detail(reach: CliClients, from_status: Described) -> Described:
+async def _with_workflow_details(clients: CliClients, from_status: Described) -> Described:
     """Returns `from_status` with details that only the run has: what it waits for, and when it checks again.
 
     Without a Temporal address from the user, or without a matching answer, it returns `from_status` unchanged.
     """
-    if not reach.names_temporal:
+    if not clients.names_temporal:
         return from_status
     with suppress(Exception):
         async with asyncio.timeout(_DETAIL_SECONDS):
-            handle = (await reach.temporal()).get_workflow_handle(from_status.order)
+            handle = (await clients.temporal()).get_workflow_handle(from_status.order)
             from_run: Described = await handle.query("describe", result_type=Described)
         reported = {(verdict.type, verdict.message) for verdict in from_status.verdicts}
         # Use the workflow's details only if its verdicts match the status. Otherwise, it has reconciled again since, or

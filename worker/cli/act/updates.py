@@ -20,67 +20,67 @@ from workflows.reconcile.order import RESYNC, OrderRef
 Response = TypeVar("Response")
 
 
-async def can_replace(reach: CliClients, error: Exception) -> bool:
+async def can_replace(clients: CliClients, error: Exception) -> bool:
     """True if a request that failed with `error` can be sent through Temporal instead of as an annotation.
 
     That is so if the user has no kubeconfig or may not write the order, and has named a Temporal that answers.
     """
     lacks_access = isinstance(error, BadKubeconfig) or forbidden(error)
-    return lacks_access and await _is_available(reach)
+    return lacks_access and await _is_available(clients)
 
 
-async def is_needed(reach: CliClients, subject: SelectedOrder) -> bool:
+async def is_needed(clients: CliClients, subject: SelectedOrder) -> bool:
     """True if the request must go through Temporal, because the order's CRD is too old for requests by annotation.
 
     It is False unless the user has named a Temporal that answers.
     """
-    return reach.names_temporal and await subject.cannot_answer() and await _is_available(reach)
+    return clients.names_temporal and await subject.cannot_answer() and await _is_available(clients)
 
 
-async def _is_available(reach: CliClients) -> bool:
-    if not reach.names_temporal:
+async def _is_available(clients: CliClients) -> bool:
+    if not clients.names_temporal:
         return False
     try:
-        await reach.temporal()
+        await clients.temporal()
     except TemporalUnusable:
         return False
     return True
 
 
-async def signal_resync(reach: CliClients, ref: OrderRef) -> None:
-    client = await reach.temporal()
+async def signal_resync(clients: CliClients, ref: OrderRef) -> None:
+    client = await clients.temporal()
     try:
         await client.get_workflow_handle(ref.workflow_id).signal(RESYNC)
     except RPCError as error:
         if error.status == RPCStatusCode.NOT_FOUND:
-            raise _no_run(reach, ref) from None
+            raise _no_workflow_error(clients, ref) from None
         raise
 
 
-async def update(reach: CliClients, ref: OrderRef, name: str, answer: type[Response], seconds: float) -> Response:
-    client = await reach.temporal()
+async def update(clients: CliClients, ref: OrderRef, name: str, answer: type[Response], seconds: float) -> Response:
+    client = await clients.temporal()
     handle: Any = client.get_workflow_handle(ref.workflow_id)
     try:
         async with waiting("a worker to respond", seconds):
             result: Response = await handle.execute_update(name, result_type=answer)
             return result
     except (TimeoutError, WorkflowUpdateRPCTimeoutOrCancelledError):
-        raise CommandError(await _no_answer(client, reach.settings.task_queue, ref, seconds)) from None
+        raise CommandError(await _no_answer_message(client, clients.settings.task_queue, ref, seconds)) from None
     except WorkflowUpdateFailedError as error:
         raise CommandError(getattr(error.cause, "message", None) or str(error.cause)) from None
     except RPCError as error:
         if error.status == RPCStatusCode.NOT_FOUND:
-            raise _no_run(reach, ref) from None
+            raise _no_workflow_error(clients, ref) from None
         raise
 
 
-def _no_run(reach: CliClients, ref: OrderRef) -> CommandError:
+def _no_workflow_error(clients: CliClients, ref: OrderRef) -> CommandError:
     return CommandError(
-        f"no workflow is running for {ref.workflow_id} in Temporal namespace {reach.settings.temporal_namespace}"
+        f"no workflow is running for {ref.workflow_id} in Temporal namespace {clients.settings.temporal_namespace}"
     )
 
 
-async def _no_answer(client: Client, task_queue: str, ref: OrderRef, seconds: float) -> str:
+async def _no_answer_message(client: Client, task_queue: str, ref: OrderRef, seconds: float) -> str:
     fact = f"no worker responded for {ref.workflow_id} within {seconds:g} s"
     pollers = await runs.pollers(client, task_queue)
     if not pollers:

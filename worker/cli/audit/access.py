@@ -29,14 +29,14 @@ def findings(
     """
     granted = {Grant.of(row) for row in state.grants}
     children = inventory.of_plane(plane)
-    yield from _ordered_roles(children, granted, inventory, state)
-    yield from _ordered_credentials(children, inventory, state)
-    mistaken = _mistaken_grants(plane, inventory, granted)
-    yield from (_inherited(owned, grant, state) for grant, owned in mistaken.items())
+    yield from _check_ordered_roles(children, granted, inventory, state)
+    yield from _check_ordered_credentials(children, inventory, state)
+    mistaken = _conflicting_inherited_grants(plane, inventory, granted)
+    yield from (_inherited_grant_finding(owned, grant, state) for grant, owned in mistaken.items())
     for grant in granted - ordered_grants(inventory.children) - mistaken.keys():
         if grant.role_id not in state.accepted:
-            yield from _unordered_role(grant, own, state)
-    yield from _unordered_logins(own["user"], inventory.children, state)
+            yield from _check_unexpected_role(grant, own, state)
+    yield from _check_unexpected_access(own["user"], inventory.children, state)
 
 
 def ordered_grants(children: Sequence[OwnedChild]) -> set[Grant]:
@@ -52,7 +52,7 @@ def users_of(some: Sequence[OwnedChild], children: Sequence[OwnedChild]) -> set[
 
     children  all children, in which the user of a credential is looked up
     """
-    ids = _ids(children)
+    ids = _keystone_ids(children)
     users = {owned.child.status.id for owned in some if owned.child.kind == kinds.KORC_USER}
     return users | {_user_of(owned, ids) for owned in some if owned.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
 
@@ -61,7 +61,7 @@ def not_revoked(owned: OwnedChild, text: str, remedy: str) -> AuditFinding:
     return owned.finding(Problem.NOT_REVOKED, f"{text}, although the namespace's access is revoked", remedy)
 
 
-def _ids(children: Sequence[OwnedChild]) -> Ids:
+def _keystone_ids(children: Sequence[OwnedChild]) -> Ids:
     return {(owned.child.kind, owned.child.metadata.name): owned.child.status.id for owned in children}
 
 
@@ -80,23 +80,23 @@ def _grant_of(assignment: OwnedChild) -> Grant:
     )
 
 
-def _role_and_place(grant: Grant, state: KeystoneState) -> str:
+def _describe_role_and_scope(grant: Grant, state: KeystoneState) -> str:
     place = "the system" if grant.scope == "system" else f"{grant.scope} {state.name(grant.scope, grant.scope_id)!r}"
     return f"the role {state.name('role', grant.role_id)!r} on {place}"
 
 
-def _actor(grant: Grant, state: KeystoneState) -> str:
+def _describe_actor(grant: Grant, state: KeystoneState) -> str:
     return f"{grant.actor} {state.name(grant.actor, grant.actor_id)!r}"
 
 
-def _command(verb: str, grant: Grant) -> str:
+def _role_command(verb: str, grant: Grant) -> str:
     options = f"--{grant.actor} {grant.actor_id} --{grant.scope} {grant.scope_id}"
     if grant.inherited:
         options += " --inherited"
     return f"openstack role {verb} {options} {grant.role_id}"
 
 
-def _ordered_roles(
+def _check_ordered_roles(
     children: Sequence[OwnedChild], granted: set[Grant], inventory: Inventory, state: KeystoneState
 ) -> Iterator[AuditFinding]:
     for owned in children:
@@ -105,8 +105,8 @@ def _ordered_roles(
         grant = _grant_of(owned)
         if lockout := inventory.lockout_of(owned.order):
             if grant in granted and not lockout.undo:
-                text = f"{_actor(grant, state)} has {_role_and_place(grant, state)}"
-                yield not_revoked(owned, text, _command("remove", grant))
+                text = f"{_describe_actor(grant, state)} has {_describe_role_and_scope(grant, state)}"
+                yield not_revoked(owned, text, _role_command("remove", grant))
             continue
         # Do not report a grant that K-ORC is still working on, because the order's status already shows that.
         if grant in granted or not korc.up_to_date(owned.child):
@@ -116,18 +116,18 @@ def _ordered_roles(
             # Skip the grant, because the audit already reports its missing user or project.
             continue
         if state.is_gone(grant.actor, grant.actor_id) or state.is_gone("role", grant.role_id):
-            text = f"{_actor(grant, state)} or {_role_and_place(grant, state)} is not in Keystone"
+            text = f"{_describe_actor(grant, state)} or {_describe_role_and_scope(grant, state)} is not in Keystone"
             remedy = f"To see which one is missing and what to do: c5c3-orders resync {owned.ref.workflow_id}"
         else:
-            text = f"{_actor(grant, state)} lacks {_role_and_place(grant, state)}"
-            remedy = _command("add", grant)
+            text = f"{_describe_actor(grant, state)} lacks {_describe_role_and_scope(grant, state)}"
+            remedy = _role_command("add", grant)
         yield owned.finding(Problem.MISSING, text, remedy, confirmable=True)
 
 
-def _ordered_credentials(
+def _check_ordered_credentials(
     children: Sequence[OwnedChild], inventory: Inventory, state: KeystoneState
 ) -> Iterator[AuditFinding]:
-    ids = _ids(children)
+    ids = _keystone_ids(children)
     for owned in children:
         child = owned.child
         if child.kind != kinds.KORC_APPLICATION_CREDENTIAL or not child.status.id or owned.order is None:
@@ -150,14 +150,16 @@ def _ordered_credentials(
             yield owned.finding(Problem.MISSING, f"{named} is not in Keystone", remedy, confirmable=True)
 
 
-def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Grant]) -> dict[Grant, OwnedChild]:
+def _conflicting_inherited_grants(
+    plane: ControlPlane, inventory: Inventory, granted: set[Grant]
+) -> dict[Grant, OwnedChild]:
     """Returns the inherited grants that have the role, actor and project of an ordered one, each with that child.
 
     K-ORC mistakes such a grant for the ordered one. See `workflows.keystone.teardown.inherited_role`.
     """
     # Include children that are being deleted, because an inherited grant blocks their deletion.
     children = [owned for owned in inventory.children if owned.order and owned.order.control_plane == plane.key]
-    ids = _ids(children)
+    ids = _keystone_ids(children)
     mistaken = {}
     for owned in children:
         declared = owned.child.spec.get("resource")
@@ -179,16 +181,18 @@ def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Gra
     return mistaken
 
 
-def _inherited(owned: OwnedChild, grant: Grant, state: KeystoneState) -> AuditFinding:
+def _inherited_grant_finding(owned: OwnedChild, grant: Grant, state: KeystoneState) -> AuditFinding:
     text = (
-        f"{_actor(grant, state)} has {_role_and_place(grant, state)} as an inherited grant. K-ORC mistakes it for the"
-        " ordered role, and can neither grant nor revoke that role"
+        f"{_describe_actor(grant, state)} has {_describe_role_and_scope(grant, state)} as an inherited grant."
+        " K-ORC mistakes it for the ordered role, and can neither grant nor revoke that role"
     )
-    remedy = f"Revoke the inherited grant, which also removes the role on all subprojects: {_command('remove', grant)}"
+    remedy = (
+        f"Revoke the inherited grant, which also removes the role on all subprojects: {_role_command('remove', grant)}"
+    )
     return owned.finding(Problem.INHERITED, text, remedy)
 
 
-def _unordered_role(
+def _check_unexpected_role(
     grant: Grant, own: Mapping[str, Mapping[str, OwnedChild]], state: KeystoneState
 ) -> Iterator[AuditFinding]:
     """Reports a grant that no order has asked for, but only if an order has made its user or its project."""
@@ -196,11 +200,11 @@ def _unordered_role(
     # Also skip grants on a deleted project, which Keystone may still list.
     if owned is None or state.is_gone(grant.scope, grant.scope_id):
         return
-    text = f"{_actor(grant, state)} has {_role_and_place(grant, state)}"
-    yield owned.finding(Problem.UNORDERED, text, f"If that is not intended: {_command('remove', grant)}")
+    text = f"{_describe_actor(grant, state)} has {_describe_role_and_scope(grant, state)}"
+    yield owned.finding(Problem.UNORDERED, text, f"If that is not intended: {_role_command('remove', grant)}")
 
 
-def _unordered_logins(
+def _check_unexpected_access(
     users: Mapping[str, OwnedChild], children: Sequence[OwnedChild], state: KeystoneState
 ) -> Iterator[AuditFinding]:
     """Reports the group memberships, credentials and trusts that ordered users have, and that no order asked for.
@@ -211,7 +215,7 @@ def _unordered_logins(
     ordered = {owned.child.status.id for owned in credentials}
     # Also match credentials by name, because a child that was restored from a backup has no ID until K-ORC can log in
     # as its user and find the credential.
-    ids = _ids(children)
+    ids = _keystone_ids(children)
     sought = {(_user_of(each, ids), adoption.name_of(each.child)) for each in credentials if not each.child.status.id}
     for id_, owned in users.items():
         named = f"user {adoption.name_of(owned.child)!r}"

@@ -42,7 +42,7 @@ Results = dict[str, ComparisonResult]
 
 
 async def run(
-    reach: CliClients,
+    clients: CliClients,
     *,
     plane: str | None,
     os_cloud: str | None,
@@ -52,7 +52,7 @@ async def run(
     output: str,
 ) -> int:
     accepted = AcceptedAccess(accepted_roles, accepted_trustees)
-    result = await audited(reach, plane, os_cloud, with_resync=with_resync, accepted=accepted)
+    result = await audited(clients, plane, os_cloud, with_resync=with_resync, accepted=accepted)
     if output in show.DATA:
         show.data(result, output)
     else:
@@ -61,7 +61,7 @@ async def run(
 
 
 async def audited(
-    reach: CliClients,
+    clients: CliClients,
     plane: str | None,
     os_cloud: str | None,
     *,
@@ -74,10 +74,12 @@ async def audited(
     os_cloud  an admin's cloud in clouds.yaml, and None for each plane's own login
     """
     cloud = config.load(os_cloud) if os_cloud else None
-    clusters = await reach.clusters()
-    registry = Registry(*(workflow for workflow in reach.registry.workflows if workflow.kind.removal))
-    shared_types = reach.settings.shared_types
-    audit = _Audit(clusters, registry, plane, cloud, shared_types, accepted or AcceptedAccess(), *reach.cluster_options)
+    clusters = await clients.clusters()
+    registry = Registry(*(workflow for workflow in clients.registry.workflows if workflow.kind.removal))
+    shared_types = clients.settings.shared_types
+    audit = _Audit(
+        clusters, registry, plane, cloud, shared_types, accepted or AcceptedAccess(), *clients.cluster_options
+    )
     try:
         inventory, results = await audit.run()
     except CommandError:
@@ -91,7 +93,7 @@ async def audited(
     resynced: list[str] = []
     if with_resync:
         read_whole = {key for key, result in results.items() if not result.errors}
-        resynced, failures = await resync.request(reach, resync.due(inventory, findings, read_whole))
+        resynced, failures = await resync.request(clients, resync.due(inventory, findings, read_whole))
         errors += failures
     return AuditReport(
         clean=not (findings or errors),
@@ -151,14 +153,14 @@ class _Audit:
     def _comparisons(
         self, inventory: Inventory, suspects: Collection[str] | None
     ) -> dict[str, Callable[[], Awaitable[ComparisonResult]]]:
-        planes = _selected(inventory.planes, self.plane, one=self.cloud is not None)
+        planes = _select_planes(inventory.planes, self.plane, one=self.cloud is not None)
         # Audit one ControlPlane at a time, because several may share the same Keystone.
         in_turn = asyncio.Lock()
 
         async def in_keystone(plane: ControlPlane) -> ComparisonResult:
             async with in_turn:
                 try:
-                    result = await self._in_keystone(plane, inventory, suspects)
+                    result = await self._audit_keystone(plane, inventory, suspects)
                 except Exception as error:
                     result = ComparisonResult(errors=[cause(error)])
             result.errors = [f"ControlPlane {plane.key}: {line}" for line in result.errors]
@@ -167,21 +169,21 @@ class _Audit:
 
         return {
             **{plane.key: partial(in_keystone, plane) for plane in planes},
-            _CHILDREN: partial(self._children, planes, inventory),
-            _OPENBAO: partial(self._in_openbao, planes, inventory),
-            _CONNECTIONS: partial(self._connections, planes),
+            _CHILDREN: partial(self._audit_children, planes, inventory),
+            _OPENBAO: partial(self._audit_openbao, planes, inventory),
+            _CONNECTIONS: partial(self._audit_connections, planes),
         }
 
-    async def _children(self, planes: list[ControlPlane], inventory: Inventory) -> ComparisonResult:
+    async def _audit_children(self, planes: list[ControlPlane], inventory: Inventory) -> ComparisonResult:
         existing = {labelled_as(ref) for ref in inventory.refs.values()} | {order.ref for order in inventory.orders}
         searched = await leftovers.search(self.clusters, self.registry, existing)
-        findings = list(_childless(inventory, planes, self.registry))
+        findings = list(_find_orders_without_children(inventory, planes, self.registry))
         for check in searched.left:
             if check.state is CheckState.FAIL:
                 findings.append(AuditFinding(problem=Problem.LEFT_OVER, text=check.text, remedy=check.remedy))
         return ComparisonResult(findings=findings, errors=[*searched.forbidden, *searched.failed])
 
-    async def _in_openbao(self, planes: list[ControlPlane], inventory: Inventory) -> ComparisonResult:
+    async def _audit_openbao(self, planes: list[ControlPlane], inventory: Inventory) -> ComparisonResult:
         bao = openbao.client()
         if bao is None:
             return ComparisonResult(skipped=["OpenBao was not audited: set BAO_ADDR and BAO_TOKEN"])
@@ -190,14 +192,14 @@ class _Audit:
             return ComparisonResult(errors=["OpenBao was not audited, because some orders could not be read"])
         return await openbao.compared(bao, self.clusters.management, planes, inventory, self.registry)
 
-    async def _connections(self, planes: list[ControlPlane]) -> ComparisonResult:
+    async def _audit_connections(self, planes: list[ControlPlane]) -> ComparisonResult:
         bao = openbao.client()
         if bao is None:
-            return ComparisonResult()  # `_in_openbao` reports that OpenBao was skipped
+            return ComparisonResult()  # `_audit_openbao` reports that OpenBao was skipped
         access = connections.access_options(self.kubeconfig, self.context, bao.adapter.namespace)
         return await connections.compared(bao, self.clusters.management, planes, access)
 
-    async def _in_keystone(
+    async def _audit_keystone(
         self, plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None
     ) -> ComparisonResult:
         wanted = compare.wanted(plane, inventory, suspects, self.accepted)
@@ -239,7 +241,7 @@ async def _run_all(comparisons: dict[str, Callable[[], Awaitable[ComparisonResul
     return dict(zip(comparisons, await asyncio.gather(*map(run, comparisons.values())), strict=True))
 
 
-def _selected(planes: list[ControlPlane], wanted: str | None, *, one: bool) -> list[ControlPlane]:
+def _select_planes(planes: list[ControlPlane], wanted: str | None, *, one: bool) -> list[ControlPlane]:
     selected = [plane for plane in planes if wanted in (None, plane.key, plane.metadata.name)]
     known = ", ".join(plane.key for plane in planes) or "none"
     if wanted and not selected:
@@ -249,7 +251,9 @@ def _selected(planes: list[ControlPlane], wanted: str | None, *, one: bool) -> l
     return selected
 
 
-def _childless(inventory: Inventory, planes: list[ControlPlane], registry: Registry) -> Iterator[AuditFinding]:
+def _find_orders_without_children(
+    inventory: Inventory, planes: list[ControlPlane], registry: Registry
+) -> Iterator[AuditFinding]:
     """Reports Ready orders that have none of their K-ORC children, which the watcher should have repaired."""
     keys = {plane.key for plane in planes}
     with_children = {
@@ -280,8 +284,8 @@ def _print_report(out: Console, result: AuditReport) -> None:
         out.print(show.styled(f"{order}: resync requested"))
     for line in (*result.errors, *result.skipped):
         complain(line)
-    findings = _counted(len(result.findings), "finding")
-    orders = _counted(result.orders, "order")
+    findings = _format_count(len(result.findings), "finding")
+    orders = _format_count(result.orders, "order")
     if not result.complete:
         out.print(f"incomplete: {findings} so far for {orders}")
     elif result.findings:
@@ -290,5 +294,5 @@ def _print_report(out: Console, result: AuditReport) -> None:
         out.print(f"no findings for {orders}")
 
 
-def _counted(number: int, noun: str) -> str:
+def _format_count(number: int, noun: str) -> str:
     return f"1 {noun}" if number == 1 else f"{number} {noun}s"

@@ -98,19 +98,19 @@ def findings(
     for noun, owned in needed:
         row = state.rows[noun].get(owned.child.status.id)
         if row is None:
-            remedy = _recreating(owned, project_is_gone=owned.ref in without_project)
-            yield from _missing(noun, owned, state, caution + remedy)
+            remedy = _advice_to_recreate(owned, project_is_gone=owned.ref in without_project)
+            yield from _report_missing(noun, owned, state, caution + remedy)
             continue
-        yield from _enabled_or_not(noun, owned, row, plane, inventory)
+        yield from _check_enabled_state(noun, owned, row, plane, inventory)
         if imports.is_existing_project(owned):
             yield from imports.moved_project(plane, owned, row, state)
         else:
-            yield from _changed(noun, owned, row)
+            yield from _check_changed_fields(noun, owned, row)
     yield from imports.renamed(children, state)
     yield from access.findings(plane, inventory, own, state)
-    yield from _endpoints(plane, own, of_all_planes, state)
+    yield from _check_endpoints(plane, own, of_all_planes, state)
     yield from _services_of_the_same_type(own, of_all_planes, state, shared_types)
-    yield from _leftovers(of_all_planes, state)
+    yield from _find_leftovers(of_all_planes, state)
     yield from _projects_without_order(inventory, of_all_planes, state)
 
 
@@ -119,20 +119,20 @@ def _lacks_everything(needed: Sequence[tuple[str, OwnedChild]], state: KeystoneS
     return not any(owned.child.status.id in state.rows[noun] for noun, owned in needed)
 
 
-def _named(noun: str, owned: OwnedChild) -> str:
-    declared = _declared(owned)
+def _describe_resource(noun: str, owned: OwnedChild) -> str:
+    declared = _declared_fields(owned)
     name = declared.get("interface") or declared.get("name") or adoption.name_of(owned.child)
     return f"{noun} {name!r} ({owned.child.status.id})"
 
 
-def _declared(owned: OwnedChild) -> Row:
+def _declared_fields(owned: OwnedChild) -> Row:
     """Returns the fields that the resource should have in Keystone. For an import, that is only its name."""
     if owned.child.spec.get("import"):
         return {field: value for field, value in owned.child.status.resource.items() if field == "name"}
     return owned.child.spec.get("resource") or {}
 
 
-def _on_child(verb: str, owned: OwnedChild) -> str:
+def _kubectl_command(verb: str, owned: OwnedChild) -> str:
     kind = owned.child.kind
     meta = owned.child.metadata
     return f"kubectl -n {meta.namespace} {verb} {kind.plural}.{kind.group} {meta.name}"
@@ -145,20 +145,20 @@ def _service_spec(owned: OwnedChild) -> KeystoneServiceSpec | None:
     return KeystoneServiceSpec.model_validate(owned.order.spec)
 
 
-def _recreating(owned: OwnedChild, *, project_is_gone: bool) -> str:
+def _advice_to_recreate(owned: OwnedChild, *, project_is_gone: bool) -> str:
     if spec := _service_spec(owned):
         return recreate.resource(spec, owned.child, project_is_gone=project_is_gone)
     return _ORDER_AGAIN
 
 
-def _unregistering(service: OwnedChild) -> str:
+def _advice_to_unregister(service: OwnedChild) -> str:
     if spec := _service_spec(service):
         return recreate.without_catalog(spec, service.ref.workflow_id)
     return f"delete {service.ref.workflow_id}"
 
 
-def _missing(noun: str, owned: OwnedChild, state: KeystoneState, if_missing: str) -> Iterator[AuditFinding]:
-    text = f"{_named(noun, owned)} is not in Keystone"
+def _report_missing(noun: str, owned: OwnedChild, state: KeystoneState, if_missing: str) -> Iterator[AuditFinding]:
+    text = f"{_describe_resource(noun, owned)} is not in Keystone"
     if imports.is_existing_project(owned):
         if_missing += " If you recreate the project, it gets a new ID, so allow it again in the ControlPlane."
     if noun != "endpoint":
@@ -176,7 +176,7 @@ def _is_locked_out(noun: str, owned: OwnedChild, plane: ControlPlane, lockout: L
     return lockout.covers_projects and is_made(owned.child) and not is_admin_project
 
 
-def _enabled_or_not(
+def _check_enabled_state(
     noun: str, owned: OwnedChild, row: Row, plane: ControlPlane, inventory: Inventory
 ) -> Iterator[AuditFinding]:
     enabled = row.get("enabled", True)
@@ -184,38 +184,38 @@ def _enabled_or_not(
     if lockout is not None and _is_locked_out(noun, owned, plane, lockout):
         if enabled and not lockout.undo:
             remedy = f"openstack {noun} set --disable {owned.child.status.id}"
-            yield access.not_revoked(owned, f"{_named(noun, owned)} is enabled", remedy)
+            yield access.not_revoked(owned, f"{_describe_resource(noun, owned)} is enabled", remedy)
         return
     # Do not report a project that `revoke` disabled, even if it did so for another namespace that shares the project.
     if enabled or inventory.is_disabled_by_lockout(row["id"]):
         return
-    text = f"{_named(noun, owned)} is disabled"
+    text = f"{_describe_resource(noun, owned)} is disabled"
     command = f"openstack {noun} set --enable {owned.child.status.id}"
     if adoption.declares_disabled(owned.child):
         change = quote('{"spec":{"resource":{"enabled":true}}}')
         text += " in both Keystone and its K-ORC object"
-        command = f"{_on_child('patch', owned)} --type=merge -p {change}"
+        command = f"{_kubectl_command('patch', owned)} --type=merge -p {change}"
     yield owned.finding(Problem.DISABLED, text, f"If that is not intended: {command}", confirmable=True)
 
 
-def _changed(noun: str, owned: OwnedChild, row: Row) -> Iterator[AuditFinding]:
+def _check_changed_fields(noun: str, owned: OwnedChild, row: Row) -> Iterator[AuditFinding]:
     if not korc.up_to_date(owned.child):
         # Skip the comparison while K-ORC is still applying a change, because the order's status already shows that.
         return
     expected = record.expected(owned.child, region="")
-    # Ignore the region here, because `_endpoints` checks it.
+    # Ignore the region here, because `_check_endpoints` checks it.
     expected.pop("region", None)
     for field, value in expected.items():
         actual = row.get(_KEYSTONE_FIELDS.get(field, field))
         if str(actual or "").strip() != value.strip():
             option = messages.OPTIONS.get(field, field)
-            text = f"{_named(noun, owned)} now has the {option} {actual!r}"
+            text = f"{_describe_resource(noun, owned)} now has the {option} {actual!r}"
             remedy = f"openstack {noun} set --{option}={quote(value)} {owned.child.status.id}"
             problem = Problem.RENAMED if field == "name" else Problem.CHANGED
             yield owned.finding(problem, text, remedy, confirmable=True)
 
 
-def _endpoints(
+def _check_endpoints(
     plane: ControlPlane, own: Resources, of_all_planes: Resources, state: KeystoneState
 ) -> Iterator[AuditFinding]:
     """Reports ordered endpoints outside the plane's region, and unordered endpoints of ordered services."""
@@ -230,9 +230,10 @@ def _endpoints(
         service = own["service"].get(row["service_id"])
         if endpoint and row.get("enabled", True) and (row["service_id"], row["interface"]) not in in_region:
             place = f"is in the region {region!r}" if region else "has no region"
-            text = f"{_named('endpoint', endpoint)} {place}, so clients using region {plane.region!r} cannot find it"
+            subject = _describe_resource("endpoint", endpoint)
+            text = f"{subject} {place}, so clients using region {plane.region!r} cannot find it"
             remedy = f"openstack endpoint set --region {quote(plane.region)} {id_}"
-            if "regionRef" in _declared(endpoint):
+            if "regionRef" in _declared_fields(endpoint):
                 yield endpoint.finding(Problem.OUTSIDE_REGION, text, remedy, confirmable=True)
             else:
                 # The endpoint declares no region, which K-ORC 2.6 cannot set, so report only a note.
@@ -266,13 +267,13 @@ def _services_of_the_same_type(
                 continue
             text = f"clients that look up {type_!r} may get service {name!r} ({other_id}) of type {row['type']!r}"
             if other := of_all_planes["service"].get(other_id):
-                remedy = f"If that is not intended: {_unregistering(owned)}, or {_unregistering(other)}"
+                remedy = f"If that is not intended: {_advice_to_unregister(owned)}, or {_advice_to_unregister(other)}"
             else:
                 remedy = f"If that is not intended: openstack service set --disable {other_id}"
             yield owned.finding(Problem.SAME_TYPE, text, remedy)
 
 
-def _leftovers(of_all_planes: Resources, state: KeystoneState) -> Iterator[AuditFinding]:
+def _find_leftovers(of_all_planes: Resources, state: KeystoneState) -> Iterator[AuditFinding]:
     """Reports users and services that have an interim name, and no order."""
     for noun in ("user", "service"):
         for id_, row in state.rows[noun].items():

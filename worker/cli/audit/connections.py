@@ -68,13 +68,13 @@ async def compared(
             continue
         try:
             default = await _without_options(management, plane)
-            stored = await asyncio.to_thread(_read, bao, list(default.connections("")))
+            stored = await asyncio.to_thread(_read_connections, bao, list(default.connections("")))
         except Exception as error:
             reason = str(error) if isinstance(error, InvalidSetup) else cause(error)
             result.skipped.append(f"ControlPlane {plane.key}: OpenBao's database connections were skipped: {reason}")
             continue
         expected = _with_stored_addresses(default, stored, managed_database(plane).cluster_ref.name)
-        if outdated := _describe(stored, expected):
+        if outdated := _describe_differences(stored, expected):
             text = f"ControlPlane {plane.key}: in OpenBao, {'; '.join(outdated)}"
             remedy = f"{_instructions(stored, expected)}: {_command(plane, default, expected, access)}"
             result.notes.append(AuditFinding(problem=Problem.OUTDATED, text=text, remedy=remedy, is_note=True))
@@ -95,7 +95,7 @@ async def _without_options(management: Cluster, plane: ControlPlane) -> Database
     return tenant_of(plane, mariadb.get("spec") or {}, ca_secret)
 
 
-def _read(bao: hvac.Client, names: Sequence[str]) -> Stored:
+def _read_connections(bao: hvac.Client, names: Sequence[str]) -> Stored:
     """Reads the connections that exist.
 
     Raises CommandError if one is unreadable, because the command needs all of them.
@@ -123,11 +123,13 @@ def _with_stored_addresses(default: DatabaseTenant, stored: Stored, mariadb: str
     address = default.address
     if default.name in stored:
         services = [f"{name}.{default.keystone_namespace}.svc" for name in (mariadb, f"{mariadb}-primary")]
-        address = _updated(stored[default.name].address, default.address, services)
+        address = _updated_address(stored[default.name].address, default.address, services)
 
     pairs = list(zip(default.server_connections(""), default.servers, strict=True))
     known = {
-        name: _updated(stored[name].address, server.address, [server.host]) for name, server in pairs if name in stored
+        name: _updated_address(stored[name].address, server.address, [server.host])
+        for name, server in pairs
+        if name in stored
     }
     # If OpenBao needs other addresses for this MariaDB, it probably cannot resolve the name of a new pod either.
     if known:
@@ -141,7 +143,7 @@ def _with_stored_addresses(default: DatabaseTenant, stored: Stored, mariadb: str
     return replace(default, address=address, servers=tuple(servers))
 
 
-def _updated(stored: str, current: str, cluster_names: Sequence[str]) -> str:
+def _updated_address(stored: str, current: str, cluster_names: Sequence[str]) -> str:
     """Returns the current address if the stored one has one of these names, and else the stored address.
 
     A cluster domain such as `.cluster.local` is kept, because OpenBao may need it to resolve the name.
@@ -156,7 +158,7 @@ def _updated(stored: str, current: str, cluster_names: Sequence[str]) -> str:
     return stored
 
 
-def _describe(stored: Stored, expected: DatabaseTenant) -> list[str]:
+def _describe_differences(stored: Stored, expected: DatabaseTenant) -> list[str]:
     """Returns a clause for each connection that is missing or outdated."""
     clauses = []
     for name, body in expected.connections("").items():

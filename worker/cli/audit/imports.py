@@ -65,15 +65,15 @@ def renamed(children: Sequence[OwnedChild], state: KeystoneState) -> Iterator[Au
         ordered = korc.import_filter(owned.child)["name"]
         actual = state.names.get((noun, id_))
         # Skip a deleted resource (`actual` is None), because the audit reports it as a missing grant.
-        if actual is None or _is_same(actual, ordered):
+        if actual is None or _is_same_name(actual, ordered):
             continue
         text = f"{noun} {ordered!r} ({id_}) was renamed to {actual!r}"
         undo = f"openstack {noun} set --name={quote(ordered)} {id_}"
-        remedy = f"If that is intended, {_accepting_rename(noun, owned)}. Otherwise: {undo}"
+        remedy = f"If that is intended, {_advice_to_accept_rename(noun, owned)}. Otherwise: {undo}"
         yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)
 
 
-def _accepting_rename(noun: str, owned: OwnedChild) -> str:
+def _advice_to_accept_rename(noun: str, owned: OwnedChild) -> str:
     order_again = "delete the order, and create it again with the new name"
     if owned.ref.kind != kinds.KEYSTONE_SERVICE.kind:
         return order_again
@@ -91,16 +91,16 @@ def moved_project(plane: ControlPlane, owned: OwnedChild, row: Row, state: Keyst
     domain = spec.effective_domain(plane.admin_domain)
     # If the domain could not be read, assume that it is unchanged. The audit has already recorded that error.
     actual_domain = state.names.get(("domain", row["domain_id"])) or domain
-    if _is_same(row["name"], name) and _is_same(actual_domain, domain):
+    if _is_same_name(row["name"], name) and _is_same_name(actual_domain, domain):
         return
     text = f"project {name!r} of domain {domain!r} ({row['id']}) is now {row['name']!r} of domain {actual_domain!r}"
     remedy = "To accept the new name, see docs/how-to/existing-projects.md#accept-a-rename. Otherwise: "
-    if not _is_same(row["name"], name):
+    if not _is_same_name(row["name"], name):
         remedy += f"openstack project set --name={quote(name)} {row['id']}"
     else:
         remedy += f"openstack domain set --name={quote(domain)} {row['domain_id']}"
     yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)
 
 
-def _is_same(name: str, other: str) -> bool:
+def _is_same_name(name: str, other: str) -> bool:
     return keystone_name_key(name) == keystone_name_key(other)

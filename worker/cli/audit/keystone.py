@@ -144,31 +144,31 @@ def read_state(lists: KeystoneLister, wanted: ResourcesToRead, *, has_password: 
     Raises KeystoneRequestError if resources or role assignments cannot be listed, and records other failures.
     """
     errors: list[str] = []
-    rows = {noun: _rows(lists, noun, wanted, errors) for noun in NOUNS}
+    rows = {noun: _read_resources(lists, noun, wanted, errors) for noun in NOUNS}
     state = KeystoneState(url=lists.url, rows=rows, grants=lists.all("/role_assignments"), errors=errors)
     grants = [Grant.of(row) for row in state.grants]
     state.accepted = _role_ids(lists, wanted.accepted.roles, state.skipped)
     state.trustees = _trustee_ids(lists, wanted.accepted.trustees, state)
-    with _noting(state, "the names of roles, groups and domains"):
-        state.names = _names(lists, grants, wanted, state)
+    with _record_failure(state, "the names of roles, groups and domains"):
+        state.names = _read_names(lists, grants, wanted, state)
 
     users = sorted(id_ for id_ in wanted.users if id_ in rows["user"])
     if not users:
         return state
-    with _noting(state, "the groups of ordered users"):
-        state.groups = _groups(lists, users, grants)
-    with _noting(state, "application credentials"):
+    with _record_failure(state, "the groups of ordered users"):
+        state.groups = _groups_by_user(lists, users, grants)
+    with _record_failure(state, "application credentials"):
         # Send one request per user, because Keystone cannot list the application credentials of all users.
         state.credentials = for_each(users, partial(lists.below, "user", collection="application_credentials"))
-    with _noting(state, "trusts", needs_password=not has_password):
-        state.trusts = _trusts(lists)
-    with _noting(state, "EC2 and TOTP credentials", needs_password=not has_password):
-        state.keys = _keys(lists, users)
+    with _record_failure(state, "trusts", needs_password=not has_password):
+        state.trusts = _trusts_by_user(lists)
+    with _record_failure(state, "EC2 and TOTP credentials", needs_password=not has_password):
+        state.keys = _ec2_and_totp_by_user(lists, users)
     return state
 
 
 @contextmanager
-def _noting(state: KeystoneState, what: str, *, needs_password: bool = False) -> Iterator[None]:
+def _record_failure(state: KeystoneState, what: str, *, needs_password: bool = False) -> Iterator[None]:
     """Records a failure of the block in `state`. With `needs_password`, a 403 counts as skipped, not as an error."""
     try:
         yield
@@ -180,8 +180,8 @@ def _noting(state: KeystoneState, what: str, *, needs_password: bool = False) ->
             state.errors.append(f"{what} could not be read: {error}")
 
 
-def _rows(lists: KeystoneLister, noun: str, wanted: ResourcesToRead, errors: list[str]) -> dict[str, Row]:
-    rows = _listed(lists, noun, errors)
+def _read_resources(lists: KeystoneLister, noun: str, wanted: ResourcesToRead, errors: list[str]) -> dict[str, Row]:
+    rows = _list_by_id(lists, noun, errors)
     domains = {row.get("domain_id") for row in rows.values()}
     for id_ in wanted.ids[noun]:
         # The list may be incomplete, so request a resource by its ID before treating it as missing.
@@ -193,11 +193,11 @@ def _rows(lists: KeystoneLister, noun: str, wanted: ResourcesToRead, errors: lis
             # List this user's domain too. With domain-specific drivers, Keystone lists only the caller's domain by
             # default.
             domains.add(row["domain_id"])
-            rows.update(_listed(lists, noun, errors, domain_id=row["domain_id"]))
+            rows.update(_list_by_id(lists, noun, errors, domain_id=row["domain_id"]))
     return rows
 
 
-def _listed(lists: KeystoneLister, noun: str, errors: list[str], **filters: str) -> dict[str, Row]:
+def _list_by_id(lists: KeystoneLister, noun: str, errors: list[str], **filters: str) -> dict[str, Row]:
     """Returns the rows of a list by id. If Keystone cuts the list, returns its first rows and adds to `errors`."""
     try:
         rows = lists.all(f"/{noun}s", **filters)
@@ -250,7 +250,7 @@ def _may_be_reported(grant: Grant, wanted: ResourcesToRead, state: KeystoneState
     return grant.scope_id not in wanted.existing and grant.role_id not in state.accepted
 
 
-def _names(
+def _read_names(
     lists: KeystoneLister, grants: Collection[Grant], wanted: ResourcesToRead, state: KeystoneState
 ) -> dict[tuple[str, str], str | None]:
     """Returns the names that the comparison checks or mentions, by noun and id. None if a resource does not exist."""
@@ -272,7 +272,7 @@ def _names(
     }
 
 
-def _groups(lists: KeystoneLister, users: Sequence[str], grants: Sequence[Grant]) -> dict[str, list[Row]]:
+def _groups_by_user(lists: KeystoneLister, users: Sequence[str], grants: Sequence[Grant]) -> dict[str, list[Row]]:
     """Returns each user's groups, by the user's id.
 
     It lists the members of each group or the groups of each user, whichever needs fewer requests.
@@ -285,14 +285,16 @@ def _groups(lists: KeystoneLister, users: Sequence[str], grants: Sequence[Grant]
         # Skip LDAP groups, because they contain only LDAP users, which orders never create.
         ids = set(filter(login.is_in_database, ids))
         if len(ids) < len(users):
-            return _by_members(lists, ids, groups)
+            return _groups_from_member_lists(lists, ids, groups)
     except ListTruncated:
         # Fall back to listing each user's groups, because those lists are shorter.
         pass
     return for_each(users, partial(lists.below, "user", collection="groups"))
 
 
-def _by_members(lists: KeystoneLister, ids: Collection[str], groups: Mapping[str, Row]) -> dict[str, list[Row]]:
+def _groups_from_member_lists(
+    lists: KeystoneLister, ids: Collection[str], groups: Mapping[str, Row]
+) -> dict[str, list[Row]]:
     by_user = defaultdict[str, list[Row]](list)
     for id_, members in for_each(ids, partial(lists.below, "group", collection="users")).items():
         group = groups.get(id_) or lists.one("group", id_)
@@ -304,7 +306,7 @@ def _by_members(lists: KeystoneLister, ids: Collection[str], groups: Mapping[str
     return by_user
 
 
-def _trusts(lists: KeystoneLister) -> dict[str, list[Row]]:
+def _trusts_by_user(lists: KeystoneLister) -> dict[str, list[Row]]:
     """Returns the trusts that have not expired, by the id of the user who gave them."""
     by_user = defaultdict[str, list[Row]](list)
     for row in lists.all("/OS-TRUST/trusts"):
@@ -313,7 +315,7 @@ def _trusts(lists: KeystoneLister) -> dict[str, list[Row]]:
     return by_user
 
 
-def _keys(lists: KeystoneLister, users: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
+def _ec2_and_totp_by_user(lists: KeystoneLister, users: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
     """Returns type and id of EC2 and TOTP credentials by user. The secrets in the responses are dropped."""
     # This request only tests the permission. Without the permission it fails with 403, whereas `/credentials` would
     # silently return an empty list.

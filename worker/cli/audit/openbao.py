@@ -80,10 +80,13 @@ async def compared(
 
     Raises CommandError if OpenBao cannot be read.
     """
-    stores = await _stores(management)
+    stores = await _read_stores(management)
 
     def findings() -> list[AuditFinding]:
-        return [*_roles(bao, planes, inventory, registry), *_backups(bao, planes, inventory, stores)]
+        return [
+            *_check_database_roles(bao, planes, inventory, registry),
+            *_check_backups(bao, planes, inventory, stores),
+        ]
 
     try:
         return ComparisonResult(findings=await asyncio.to_thread(findings))
@@ -91,7 +94,7 @@ async def compared(
         raise CommandError(f"OpenBao at {bao.url} cannot be read: {' '.join(str(error).split())}") from None
 
 
-async def _stores(management: Cluster) -> Stores:
+async def _read_stores(management: Cluster) -> Stores:
     stores = {}
     for kind in STORE_KINDS.values():
         with suppress(NotServed):
@@ -105,16 +108,16 @@ async def _stores(management: Cluster) -> Stores:
     return stores
 
 
-def _keys(bao: hvac.Client, path: str) -> list[str]:
+def _list_keys(bao: hvac.Client, path: str) -> list[str]:
     answer = bao.list(path)
     return list(answer["data"]["keys"]) if isinstance(answer, dict) else []
 
 
-def _roles(
+def _check_database_roles(
     bao: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, registry: Registry
 ) -> Iterator[AuditFinding]:
     """Reports each MariaDBDatabase without its role in OpenBao, and each such role without an order."""
-    roles = set(_keys(bao, f"{ENGINE}/roles"))
+    roles = set(_list_keys(bao, f"{ENGINE}/roles"))
     keys = {plane.key for plane in planes}
     ordered = set()
     for order in inventory.orders:
@@ -143,7 +146,9 @@ def _roles(
             )
 
 
-def _mounts(planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores) -> dict[str, KeyValueMount]:
+def _mounts_by_namespace(
+    planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores
+) -> dict[str, KeyValueMount]:
     """Returns the mount of each namespace that may have backups."""
     mounts = {}
     for plane in planes:
@@ -159,9 +164,9 @@ def _mounts(planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores
     return mounts
 
 
-def _stored(bao: hvac.Client, mounts: Mapping[str, KeyValueMount]) -> dict[str, KeyValueMount]:
+def _list_backups(bao: hvac.Client, mounts: Mapping[str, KeyValueMount]) -> dict[str, KeyValueMount]:
     """Lists the keys of all backups, and returns the mount of each."""
-    keys = cache(partial(_keys, bao))
+    keys = cache(partial(_list_keys, bao))
     folders = {}
     for namespace, mount in mounts.items():
         for top, inner in _FOLDERS.items():
@@ -169,7 +174,7 @@ def _stored(bao: hvac.Client, mounts: Mapping[str, KeyValueMount]) -> dict[str, 
             if f"{namespace}/" in keys(mount.listing(top)):
                 for order in keys(mount.listing(f"{top}/{namespace}")):
                     folders[f"{top}/{namespace}/{order}{inner}"] = mount
-    leaves = for_each(folders, lambda folder: _keys(bao, folders[folder].listing(folder)))
+    leaves = for_each(folders, lambda folder: _list_keys(bao, folders[folder].listing(folder)))
     return {
         f"{folder}{leaf}": mount
         for folder, mount in folders.items()
@@ -178,7 +183,7 @@ def _stored(bao: hvac.Client, mounts: Mapping[str, KeyValueMount]) -> dict[str, 
     }
 
 
-def _backups(
+def _check_backups(
     bao: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores
 ) -> Iterator[AuditFinding]:
     """Reports each backup without a PushSecret, and each PushSecret of a Ready order without its backup."""
@@ -188,8 +193,8 @@ def _backups(
         if owned.child.kind == PUSH_SECRET
         for entry in owned.child.spec.get("data") or ()
     }
-    mounts = _mounts(planes, inventory, stores)
-    stored = _stored(bao, mounts)
+    mounts = _mounts_by_namespace(planes, inventory, stores)
+    stored = _list_backups(bao, mounts)
     for key in sorted(stored.keys() - pushed.keys()):
         text = f"the backup {key} in OpenBao has no order"
         yield AuditFinding(problem=Problem.LEFT_OVER, text=text, remedy=f"{_IF_OURS}: {stored[key].deletion(key)}")

@@ -43,7 +43,7 @@ def due(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collecti
     return orders
 
 
-async def request(reach: CliClients, orders: Sequence[Order]) -> tuple[list[str], list[str]]:
+async def request(clients: CliClients, orders: Sequence[Order]) -> tuple[list[str], list[str]]:
     """Asks for resyncs without waiting. Returns the workflow ids of those orders, and an error for each failure."""
     requested = []
     errors = []
@@ -51,7 +51,7 @@ async def request(reach: CliClients, orders: Sequence[Order]) -> tuple[list[str]
     async def request_one(order: Order) -> None:
         workflow_id = order.ref.workflow_id
         try:
-            if await _annotate(reach, order):
+            if await _annotate(clients, order):
                 requested.append(workflow_id)
         except Exception as error:
             errors.append(f"{workflow_id}: failed to request a resync: {cause(error)}")
@@ -60,14 +60,14 @@ async def request(reach: CliClients, orders: Sequence[Order]) -> tuple[list[str]
     return sorted(requested), sorted(errors)
 
 
-async def _annotate(reach: CliClients, order: Order) -> bool:
+async def _annotate(clients: CliClients, order: Order) -> bool:
     """Asks for a resync of the order. Returns False if it was deleted or replaced meanwhile."""
     ref = order.ref
-    cluster = await (await reach.clusters()).get(ref.cluster)
-    raw = await cluster.get(reach.registry[ref.kind].resource, ref.namespace, ref.name)
+    cluster = await (await clients.clusters()).get(ref.cluster)
+    raw = await cluster.get(clients.registry[ref.kind].resource, ref.namespace, ref.name)
     if raw is None or raw["metadata"]["uid"] != order.uid:
         return False
-    subject = SelectedOrder(reach, cluster, ref, raw)
+    subject = SelectedOrder(clients, cluster, ref, raw)
     for _ in range(ATTEMPTS):
         if await subject.request({}):
             return True

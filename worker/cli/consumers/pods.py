@@ -59,11 +59,11 @@ def _consumers(pod: Object) -> Iterator[Consumer]:
     started = {each["name"]: each.get("state", {}).get("running", {}).get("startedAt") for each in statuses}
     for container in (*spec.get("initContainers", ()), *spec["containers"]):
         if time := started.get(container["name"]):
-            for secret in _secrets(container):
+            for secret in _credential_secret_names(container):
                 yield Consumer(_owner(pod["metadata"]), secret, datetime.fromisoformat(time))
 
 
-def _secrets(container: Object) -> set[str]:
+def _credential_secret_names(container: Object) -> set[str]:
     whole = {source["secretRef"]["name"] for source in container.get("envFrom", ()) if "secretRef" in source}
     keys = (variable.get("valueFrom", {}).get("secretKeyRef", {}) for variable in container.get("env", ()))
     return whole | {reference["name"] for reference in keys if reference.get("key") in CREDENTIAL_KEYS}

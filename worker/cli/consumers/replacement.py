@@ -43,16 +43,16 @@ def replaced_at(order: Order) -> datetime | None:
 def deadline(order: Order, kind: OrderKind, started: datetime) -> Deadline:
     """Returns the deadline of the replaced credential that a container received at `started`."""
     if issued := parsed(order.status.get("credentialsRefreshedAt") or ""):
-        return _of_lease(order, kind, issued, started)
+        return _lease_deadline(order, kind, issued, started)
     if grace_ends := users_in(order.status).previous_delete_at:
         return Deadline(grace_ends, f"can stop working at {dated(grace_ends)} or earlier, but {_WHILE_CONNECTED}")
     if order.status.get(CONNECTED_USERS):
         return Deadline(None, f"is past its grace period, but {_WHILE_CONNECTED}")
     # For a password, `previous_delete_at` is None, because passwords have no grace period.
-    return _until(_application_credential(order).previous_delete_at)
+    return _deadline_at(_application_credential(order).previous_delete_at)
 
 
-def _of_lease(order: Order, kind: OrderKind, issued: datetime, started: datetime) -> Deadline:
+def _lease_deadline(order: Order, kind: OrderKind, issued: datetime, started: datetime) -> Deadline:
     """A database credential has a fixed lifetime, which began at an unknown time before the container started."""
     lifetime = kind.lifetime(order.spec, order.status) if kind.lifetime else None
     assert lifetime is not None, "every issued database credential expires"
@@ -61,13 +61,15 @@ def _of_lease(order: Order, kind: OrderKind, issued: datetime, started: datetime
     if revoked_up_to and started <= revoked_up_to:
         return _ENDED
     if revoked_up_to and started < revoked_up_to + duration:
-        return _until(started + duration, ", and `rotate --now` may have revoked it already")
+        return _deadline_at(started + duration, ", and `rotate --now` may have revoked it already")
     if order.created and started < order.created:
-        return _until(started + duration, ", and was revoked already if an earlier order of this name was deleted")
-    return _until(started + duration, ", or up to a day earlier if it was already old when the container started")
+        return _deadline_at(
+            started + duration, ", and was revoked already if an earlier order of this name was deleted"
+        )
+    return _deadline_at(started + duration, ", or up to a day earlier if it was already old when the container started")
 
 
-def _until(time: datetime | None, remark: str = "") -> Deadline:
+def _deadline_at(time: datetime | None, remark: str = "") -> Deadline:
     if time is None or time <= datetime.now(UTC):
         return _ENDED
     return Deadline(time, f"stops working by {dated(time)}{remark}")

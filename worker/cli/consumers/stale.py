@@ -41,9 +41,9 @@ def has_credential(order: Order) -> bool:
     return not order.deleting and ACCESS_REVOKED not in order.reasons and replacement.replaced_at(order) is not None
 
 
-async def find(reach: CliClients, orders: Sequence[Order]) -> list[StaleWorkload]:
+async def find(clients: CliClients, orders: Sequence[Order]) -> list[StaleWorkload]:
     """Checks the workloads of these orders, which share one namespace. Raises ClusterError if pods cannot be listed."""
-    cluster = (await reach.clusters()).management
+    cluster = (await clients.clusters()).management
     by_secret: dict[str, list[Consumer]] = {}
     for consumer in await pods.consumers_in(cluster, orders[0].namespace):
         by_secret.setdefault(consumer.secret, []).append(consumer)
@@ -51,10 +51,10 @@ async def find(reach: CliClients, orders: Sequence[Order]) -> list[StaleWorkload
     found = []
     for order in orders:
         oldest: dict[Owner, Consumer] = {}
-        stale = await _stale(cluster, order, by_secret.get(secret_name(order.name), ()))
+        stale = await _stale_consumers(cluster, order, by_secret.get(secret_name(order.name), ()))
         for consumer in sorted(stale, key=lambda each: each.started):
             oldest.setdefault(consumer.owner, consumer)
-        found += [_describe(reach, order, consumer) for consumer in oldest.values()]
+        found += [_describe_workload(clients, order, consumer) for consumer in oldest.values()]
     return found
 
 
@@ -67,7 +67,7 @@ def skipped_on(targets: Sequence[str]) -> str:
     return f"{_SKIPPED} on {some(targets)}: use `c5c3-orders explain` with your own kubeconfig for that cluster"
 
 
-async def _stale(cluster: Cluster, order: Order, consumers: Sequence[Consumer]) -> list[Consumer]:
+async def _stale_consumers(cluster: Cluster, order: Order, consumers: Sequence[Consumer]) -> list[Consumer]:
     replaced = replacement.replaced_at(order)
     older = [consumer for consumer in consumers if replaced and consumer.started < replaced]
     if not older:
@@ -88,9 +88,9 @@ async def _last_write(cluster: Cluster, order: Order) -> datetime | None:
     return None
 
 
-def _describe(reach: CliClients, order: Order, consumer: Consumer) -> StaleWorkload:
+def _describe_workload(clients: CliClients, order: Order, consumer: Consumer) -> StaleWorkload:
     owner = consumer.owner
-    deadline = replacement.deadline(order, reach.registry[order.kind], consumer.started)
+    deadline = replacement.deadline(order, clients.registry[order.kind], consumer.started)
     return StaleWorkload(
         kind=owner.kind,
         name=owner.name,
@@ -100,11 +100,11 @@ def _describe(reach: CliClients, order: Order, consumer: Consumer) -> StaleWorkl
             f" {consumer.secret}. That credential {deadline.text}. Restart the workload, unless Reloader or"
             " another tool is already doing so"
         ),
-        remedy=_restart(owner, order.namespace, reach.settings.cluster_options),
+        remedy=_restart_advice(owner, order.namespace, clients.settings.cluster_options),
     )
 
 
-def _restart(owner: Owner, namespace: str, cluster_options: Sequence[str]) -> str:
+def _restart_advice(owner: Owner, namespace: str, cluster_options: Sequence[str]) -> str:
     if owner.api_version == "apps/v1" and owner.kind in _ROLLED_OUT:
         target = f"{owner.kind.lower()}/{owner.name}"
         return shlex.join(["kubectl", *cluster_options, "-n", namespace, "rollout", "restart", target])

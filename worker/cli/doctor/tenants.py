@@ -22,12 +22,12 @@ _PATIENCE = timedelta(minutes=2)
 """An older order without a status shows that nothing serves it."""
 
 
-async def is_tenant(reach: CliClients) -> bool:
+async def is_tenant(clients: CliClients) -> bool:
     """True if the caller may read neither the ControlPlanes nor the watcher's Lease."""
     # Ignore errors here, because the management cluster checks report them.
     with suppress(Exception):
-        cluster = (await reach.clusters()).management
-        for kind, namespace in ((CONTROL_PLANE, None), (LEASE, reach.settings.operator_namespace)):
+        cluster = (await clients.clusters()).management
+        for kind, namespace in ((CONTROL_PLANE, None), (LEASE, clients.settings.operator_namespace)):
             try:
                 await cluster.list(kind, namespace, name=WATCHER_LEASE, metadata_only=True)
             except ClusterError as error:
@@ -38,16 +38,16 @@ async def is_tenant(reach: CliClients) -> bool:
     return False
 
 
-async def checks(reach: CliClients, namespace: str | None) -> list[Check]:
+async def checks(clients: CliClients, namespace: str | None) -> list[Check]:
     unchecked = skip("management", "only the platform team can check the installation, which needs cluster-wide access")
-    namespace = namespace or reach.context_namespace
+    namespace = namespace or clients.context_namespace
     if not namespace:
         return [unchecked, skip(AREA, "add -n NAMESPACE to check your orders")]
-    return [unchecked, *await _orders(await reach.clusters(), reach, namespace)]
+    return [unchecked, *await _check_orders(await clients.clusters(), clients, namespace)]
 
 
-async def _orders(clusters: Clusters, reach: CliClients, namespace: str) -> list[Check]:
-    kinds = [kind for kind in reach.kinds.values() if kind != CONTROL_PLANE]
+async def _check_orders(clusters: Clusters, clients: CliClients, namespace: str) -> list[Check]:
+    kinds = [kind for kind in clients.kinds.values() if kind != CONTROL_PLANE]
     listed = await orders.listed(clusters, kinds, namespace, MANAGEMENT)
     if not listed.answered:
         return [
@@ -60,11 +60,14 @@ async def _orders(clusters: Clusters, reach: CliClients, namespace: str) -> list
     results = []
     due = [order for order in listed.orders if not order.awaits_turn] + orders.missed_turn(listed.orders)
     if unserved := [order for order in due if _is_overlooked(order)]:
-        text = f"no status on {_named(unserved)}, so c5c3-orders is down or does not watch namespace {namespace}"
+        names = _join_order_names(unserved)
+        text = f"no status on {names}, so c5c3-orders is down or does not watch namespace {namespace}"
         results.append(fail(AREA, text, "contact your platform team"))
     if waiting := [order for order in listed.orders if order.reasons and not order.ready]:
-        results.append(warn(AREA, f"not Ready: {_named(waiting)}", f"kubectl get c5c3 -n {namespace} -o wide"))
-    results += await restarts.checks(reach, listed.orders)
+        results.append(
+            warn(AREA, f"not Ready: {_join_order_names(waiting)}", f"kubectl get c5c3 -n {namespace} -o wide")
+        )
+    results += await restarts.checks(clients, listed.orders)
     ready = sum(order.ready for order in listed.orders)
     return [*results, ok(AREA, f"{ready} of {len(listed.orders)} orders in {namespace} are Ready")]
 
@@ -73,5 +76,5 @@ def _is_overlooked(order: Order) -> bool:
     return not order.reasons and order.created is not None and order.created < datetime.now(UTC) - _PATIENCE
 
 
-def _named(listed: list[Order]) -> str:
+def _join_order_names(listed: list[Order]) -> str:
     return some([f"{order.kind}/{order.name}" for order in listed])

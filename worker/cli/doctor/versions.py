@@ -49,13 +49,13 @@ class SupportedSystem:
 
     def checks(self, version: str, source: str) -> list[Check]:
         """Returns one result for the version, or none if the text is not a version. `source` is where it was read."""
-        numbers = _numbers(version)
+        numbers = _parse_version(version)
         subject = f"{self.name} {version} ({source})"
         if not numbers:
             return []
-        if numbers < _numbers(self.oldest):
+        if numbers < _parse_version(self.oldest):
             return [warn(AREA, f"{subject} is older than supported", f"upgrade it ({self.supported})")]
-        if numbers[:2] > _numbers(self.newest):
+        if numbers[:2] > _parse_version(self.newest):
             # A downgrade is never advised, because some projects maintain only their latest release.
             text = f"{subject} is untested, because it is newer than the supported versions ({self.supported})"
             return [warn(AREA, text, _RUN_SELFTEST)]
@@ -99,10 +99,10 @@ async def of_workloads(cluster: Cluster) -> list[Check]:
             if workload.image in system.images:
                 sources.setdefault((system, workload.version), workload.title)
     checks = [check for (system, version), source in sources.items() for check in system.checks(version, source)]
-    return checks + [check for workload in running for check in _drift_detection(workload)]
+    return checks + [check for workload in running for check in _check_korc_resync_period(workload)]
 
 
-def _drift_detection(workload: workloads.Workload) -> list[Check]:
+def _check_korc_resync_period(workload: workloads.Workload) -> list[Check]:
     # If the flag is repeated, K-ORC uses its last value.
     periods = _RESYNC_PERIOD.findall(workload.command_line)
     if workload.image != workloads.KORC_IMAGE or not periods or _ZERO.fullmatch(periods[-1]):
@@ -144,11 +144,11 @@ def unknown(checks: Sequence[Check], *, outside: bool = False) -> list[Check]:
 
 def is_older(version: str, than: str) -> bool:
     """False also if `version` is not a version."""
-    numbers = _numbers(version)
-    return bool(numbers) and numbers < _numbers(than)
+    numbers = _parse_version(version)
+    return bool(numbers) and numbers < _parse_version(than)
 
 
-def _numbers(version: str) -> tuple[int, ...]:
+def _parse_version(version: str) -> tuple[int, ...]:
     """Returns (1, 30, 2) for `v1.30.2-eks-1`, and nothing for `latest` or a commit."""
     match = re.match(r"v?(\d{1,9}(\.\d{1,9}){1,2})", version)
     return tuple(map(int, match[1].split("."))) if match else ()

@@ -75,7 +75,7 @@ async def search(
     """Returns the order's children in these places. Failed reads are added to `gaps`."""
     marks = order.marks(ref, uid)
     queries = [(place, kind) for place in places for kind in place.kinds]
-    answers = await asyncio.gather(*(_list(place, kind, marks, gaps) for place, kind in queries))
+    answers = await asyncio.gather(*(_list_in_scope(place, kind, marks, gaps) for place, kind in queries))
     children: dict[tuple[str, str, str, str], ExplainedChild] = {}
     for (place, kind), items in zip(queries, answers, strict=True):
         for item in items:
@@ -92,7 +92,7 @@ def _is_fetched_secret(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) 
     return kind is SECRET and EXTERNAL_SECRET in resources([order], ChildLocation.ORDER) and beside
 
 
-async def _list(place: SearchScope, kind: Kind, marks: OwnershipMarks, gaps: MissingSections) -> list[Object]:
+async def _list_in_scope(place: SearchScope, kind: Kind, marks: OwnershipMarks, gaps: MissingSections) -> list[Object]:
     if place.labelled and any(len(value) > LABEL_LIMIT for value in marks.labels.values()):
         # No object can have a label this long, and the API server would reject it in a selector.
         return []
@@ -113,7 +113,7 @@ def explained_child(kind: Kind, cluster: str, raw: Object) -> ExplainedChild:
     """Derives a child's state from its object."""
     child = child_of(kind, raw)
     meta = child.metadata
-    state, message = _state(kind, child, raw)
+    state, message = _state_and_message(kind, child, raw)
     if child.deleting:
         state = "deleting"
         holders = f"finalizers: {', '.join(meta.finalizers) or 'none'}"
@@ -130,7 +130,7 @@ def explained_child(kind: Kind, cluster: str, raw: Object) -> ExplainedChild:
     )
 
 
-def _state(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
+def _state_and_message(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
     if kind is LEASE:
         return "there", f"held by {(raw.get('spec') or {}).get('holderIdentity') or 'nobody'}"
     if kind.group == KORC_GROUP:
@@ -138,7 +138,9 @@ def _state(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
             return "failed", error
         if (finding := record.finding_of(child)) is not None:
             return "failed", f"{finding.reason} since {rfc3339(finding.since)}"
-        return ("ready", _fate(child)) if korc.up_to_date(child) else ("waiting", korc.latest_message(child))
+        return (
+            ("ready", _retention_remark(child)) if korc.up_to_date(child) else ("waiting", korc.latest_message(child))
+        )
     ready = find(child.status.conditions, "Ready")
     if ready is None:
         if not kind.group or kind == VAULT_DYNAMIC_SECRET:
@@ -150,7 +152,7 @@ def _state(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
     return "waiting", ready.message or ready.reason
 
 
-def _fate(child: Child) -> str:
+def _retention_remark(child: Child) -> str:
     """Returns a remark on a project that outlives its order, and an empty string for any other child."""
     if projects.IMPORTS in child.metadata.labels:
         return "existing project: never changed or deleted by the operator"

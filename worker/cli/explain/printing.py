@@ -28,8 +28,8 @@ _WIDE = 120
 _STATE_COLOURS = {"ready": "green", "there": "green", "failed": "red", "deleting": "yellow", "waiting": "yellow"}
 
 
-async def run(reach: CliClients, *, ref: OrderRef, output: str) -> int:
-    explained = await report.explained(reach, ref)
+async def run(clients: CliClients, *, ref: OrderRef, output: str) -> int:
+    explained = await report.explained(clients, ref)
     if output in show.DATA:
         show.data(explained, output)
     else:
@@ -39,7 +39,7 @@ async def run(reach: CliClients, *, ref: OrderRef, output: str) -> int:
 
 def print_report(out: Console, explained: ExplainReport) -> None:
     if explained.order is None:
-        show.paragraph(out, _absence(explained))
+        show.paragraph(out, _not_found_message(explained))
     else:
         _print_head(out, explained, explained.order)
     if explained.conditions:
@@ -60,7 +60,7 @@ def _print_title(out: Console, title: str) -> None:
     show.paragraph(out, title, "bold")
 
 
-def _absence(explained: ExplainReport) -> str:
+def _not_found_message(explained: ExplainReport) -> str:
     fact = "could not be read" if report.ORDER_PART in explained.failed else "order not found"
     if explained.children:
         fact += " (its child objects are listed below)"
@@ -68,13 +68,13 @@ def _absence(explained: ExplainReport) -> str:
 
 
 def _print_head(out: Console, explained: ExplainReport, order: Order) -> None:
-    show.paragraph(out, f"{explained.workflow_id} is {_state(order)}", "bold")
+    show.paragraph(out, f"{explained.workflow_id} is {_describe_state(order)}", "bold")
     names_plane = order.control_plane and order.kind != CONTROL_PLANE.kind
     origin = f"ControlPlane {order.control_plane}, order created" if names_plane else "created"
     place = "" if order.cluster == MANAGEMENT else f", on cluster {order.cluster}"
     show.paragraph(out, f"{origin} {age(order.created)} ago{place}")
     if credential := explained.credential:
-        show.paragraph(out, f"credential: {_credential(credential)}")
+        show.paragraph(out, f"credential: {_describe_credential(credential)}")
         if credential.expiring and credential.expires:
             show.paragraph(out, _expiry_warning(credential.expires, order), "yellow")
     for workload in explained.stale_workloads:
@@ -94,7 +94,7 @@ def _print_head(out: Console, explained: ExplainReport, order: Order) -> None:
         )
 
 
-def _state(order: Order) -> str:
+def _describe_state(order: Order) -> str:
     if order.ready:
         return "Ready"
     state = f"being deleted for {age(order.deleting)}" if order.deleting else "not Ready"
@@ -102,7 +102,7 @@ def _state(order: Order) -> str:
     return f"{state}: {order.reason if order.reasons else order.message}"
 
 
-def _credential(credential: CredentialDates) -> str:
+def _describe_credential(credential: CredentialDates) -> str:
     has_expired = credential.expires is not None and credential.expires <= datetime.now(UTC)
     dates = {
         "last rotation": credential.last_rotation,
@@ -123,14 +123,14 @@ def _expiry_warning(at: datetime, order: Order) -> str:
 
 def _condition_row(condition: ExplainedCondition, conditions: Sequence[ExplainedCondition]) -> Row:
     text = condition.reason
-    if not _quotes_another(condition, conditions):
+    if not _quotes_another_condition(condition, conditions):
         text += f": {condition.message}"
     if condition.stale:
         text += " (reported before the order's latest change)"
     return Row([styled(condition.type), styled(condition.status), styled(age(condition.since))], [styled(text)])
 
 
-def _quotes_another(condition: ExplainedCondition, conditions: Sequence[ExplainedCondition]) -> bool:
+def _quotes_another_condition(condition: ExplainedCondition, conditions: Sequence[ExplainedCondition]) -> bool:
     """True if this is `Ready`, and its message repeats that of another condition."""
     messages = (other.message for other in conditions if other.type != READY and other.message)
     return condition.type == READY and any(message in condition.message for message in messages)
@@ -169,7 +169,7 @@ def _print_run(out: Console, run: ExplainedRun) -> None:
     if run.link:
         show.paragraph(out, run.link)
     for step in run.pending:
-        show.paragraph(out, _pending(step))
+        show.paragraph(out, _describe_pending_step(step))
     if run.untaken is not None:
         show.paragraph(out, f"no worker has picked up the next task for {age(run.untaken)}: run `c5c3-orders doctor`")
     elif run.stuck:
@@ -191,7 +191,7 @@ def _step_row(step: ExplainedStep, *, is_queued: bool) -> Row:
     return Row(cells, [styled(step.outcome, "red" if step.failed else "")])
 
 
-def _pending(step: ExplainedStep) -> str:
+def _describe_pending_step(step: ExplainedStep) -> str:
     again = ""
     if step.next_try:
         seconds = max(0, round((step.next_try - datetime.now(UTC)).total_seconds()))

@@ -83,14 +83,16 @@ class ExplainReport(Model):
     unserved: bool = Field(False, exclude=True)
 
 
-async def explained(reach: CliClients, ref: OrderRef) -> ExplainReport:
+async def explained(clients: CliClients, ref: OrderRef) -> ExplainReport:
     """Returns the report. Raises if an order of the management cluster cannot be read; other errors are in `unread`."""
-    clusters = await reach.clusters()
-    kind = reach.registry[ref.kind]
+    clusters = await clients.clusters()
+    kind = clients.registry[ref.kind]
     gaps = MissingSections()
-    home, raw, order = await _read_order(reach, ref, gaps)
+    home, raw, order = await _read_order(clients, ref, gaps)
     its_children, (run, has_no_open_run), (workloads, skipped) = await asyncio.gather(
-        _children(kind, clusters, home, ref, raw, gaps), _run(reach, ref, order, gaps), _workloads(reach, order)
+        _find_children(kind, clusters, home, ref, raw, gaps),
+        _find_latest_run(clients, ref, order, gaps),
+        _find_stale_workloads(clients, order),
     )
     if run is None and _PLANE_PART in gaps.hidden:
         # Do not claim that the workflow is missing. The kubeconfig may point to a target cluster, whose orders have
@@ -107,7 +109,7 @@ async def explained(reach: CliClients, ref: OrderRef) -> ExplainReport:
         children=tuple(its_children),
         run=run,
         unread=gaps.lines,
-        suggestions=await lookup.similar(reach, ref) if is_absent else (),
+        suggestions=await lookup.similar(clients, ref) if is_absent else (),
         failed=tuple(gaps.failed),
         problems=gaps.problems,
         partial=bool(gaps.hidden),
@@ -116,19 +118,19 @@ async def explained(reach: CliClients, ref: OrderRef) -> ExplainReport:
 
 
 async def _read_order(
-    reach: CliClients, ref: OrderRef, gaps: MissingSections
+    clients: CliClients, ref: OrderRef, gaps: MissingSections
 ) -> tuple[Cluster, Object | None, Order | None]:
     """Returns the order's cluster, its object and its summary."""
-    resource = reach.kinds[ref.kind]
+    resource = clients.kinds[ref.kind]
     # Continue if a target cluster is unreachable, because the report can still show the workflow and the children on
     # the management cluster.
     with gaps.reading(ORDER_PART, own_login=False) if ref.cluster else nullcontext():
-        home = await lookup.home(reach, ref)
+        home = await lookup.home(clients, ref)
         raw = await home.get(resource, ref.namespace, ref.name)
         if raw is None:
             return home, None, None
         return home, raw, orders.order_of(resource, ref.cluster or MANAGEMENT, raw)
-    return (await reach.clusters()).management, None, None
+    return (await clients.clusters()).management, None, None
 
 
 def delivered_credential(order: Order, kind: OrderKind) -> CredentialDates | None:
@@ -145,14 +147,16 @@ def delivered_credential(order: Order, kind: OrderKind) -> CredentialDates | Non
     return dates
 
 
-async def _workloads(reach: CliClients, order: Order | None) -> tuple[list[stale.StaleWorkload], tuple[str, ...]]:
+async def _find_stale_workloads(
+    clients: CliClients, order: Order | None
+) -> tuple[list[stale.StaleWorkload], tuple[str, ...]]:
     """Returns the workloads that use a replaced credential of the order, or why they could not be checked."""
     if order is None or not stale.has_credential(order):
         return [], ()
     if order.ref.cluster:
         return [], (stale.skipped_on([order.cluster]),)
     try:
-        return await stale.find(reach, [order]), ()
+        return await stale.find(clients, [order]), ()
     except ClusterError as error:
         return [], (stale.skipped_in([order.namespace], error),)
 
@@ -184,21 +188,21 @@ def _explained_condition(condition: Condition, ref: OrderRef, raw: Object) -> Ex
     )
 
 
-async def _children(
+async def _find_children(
     kind: OrderKind, clusters: Clusters, home: Cluster, ref: OrderRef, raw: Object | None, gaps: MissingSections
 ) -> list[ExplainedChild]:
     if raw is None:
         # The order does not exist, so its ControlPlane is unknown. Search all namespaces for its children.
         places = [children.on_management(kind, clusters.management, None)]
     else:
-        places = await _places_of_plane(kind, clusters, raw, gaps)
+        places = await _plane_search_scopes(kind, clusters, raw, gaps)
     places.append(
         children.SearchScope(home, ref.namespace, children.resources([kind], ChildLocation.ORDER), labelled=False)
     )
     return await children.search(kind, places, ref, raw["metadata"]["uid"] if raw else "", gaps)
 
 
-async def _places_of_plane(
+async def _plane_search_scopes(
     kind: OrderKind, clusters: Clusters, raw: Object, gaps: MissingSections
 ) -> list[children.SearchScope]:
     """Returns where the order's children may be beside its plane, and beside that plane's Keystone."""
@@ -226,18 +230,18 @@ async def _read_plane(management: Cluster, namespace: str, name: str, gaps: Miss
     return None
 
 
-async def _run(
-    reach: CliClients, ref: OrderRef, order: Order | None, gaps: MissingSections
+async def _find_latest_run(
+    clients: CliClients, ref: OrderRef, order: Order | None, gaps: MissingSections
 ) -> tuple[ExplainedRun | None, bool]:
     """Returns the order's newest run or None, and whether it is certain that the order has no open run.
 
     It is not certain if Temporal does not answer, or may belong to another installation.
     """
-    is_named = reach.names_temporal
-    address = reach.settings.temporal_address
+    is_named = clients.names_temporal
+    address = clients.settings.temporal_address
     try:
         async with asyncio.timeout(_NAMED_SECONDS if is_named else _UNNAMED_SECONDS):
-            run = await runs.run_of(await reach.temporal(), ref.workflow_id)
+            run = await runs.run_of(await clients.temporal(), ref.workflow_id)
     except Exception as error:
         if is_named:
             why = f"Temporal at {address} did not respond in time" if isinstance(error, TimeoutError) else cause(error)
@@ -257,4 +261,4 @@ async def _run(
             " with the same name"
         )
         return None, False
-    return run.model_copy(update={"link": reach.link(ref.workflow_id, run.run_id)}), run.status != "Running"
+    return run.model_copy(update={"link": clients.link(ref.workflow_id, run.run_id)}), run.status != "Running"

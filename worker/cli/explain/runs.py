@@ -131,13 +131,13 @@ async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> Explai
         status=described.status.name.capitalize() if described.status else "Unknown",
         started=described.start_time,
         passes=tuple(reconciliations[:passes]),
-        pending=tuple([await _pending(client, activity, unfinished) for activity in activities]),
-        untaken=_untaken(described.raw_description),
+        pending=tuple([await _explain_pending_activity(client, activity, unfinished) for activity in activities]),
+        untaken=_task_waiting_since(described.raw_description),
         stuck=failing_runs.is_failing(described),
     )
 
 
-def _untaken(described: DescribeWorkflowExecutionResponse) -> datetime | None:
+def _task_waiting_since(described: DescribeWorkflowExecutionResponse) -> datetime | None:
     """Returns since when the run's next task has been waiting for a worker. None if no task waits."""
     task = described.pending_workflow_task
     waits = task.state == PendingWorkflowTaskState.PENDING_WORKFLOW_TASK_STATE_SCHEDULED
@@ -146,7 +146,7 @@ def _untaken(described: DescribeWorkflowExecutionResponse) -> datetime | None:
 
 async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> list[Reconciliation]:
     """Returns the reconciliations in one run's history, oldest first."""
-    ends = {_scheduled_by(event): event for event in events if _scheduled_by(event)}
+    ends = {_scheduled_event_id(event): event for event in events if _scheduled_event_id(event)}
     attempts = {
         event.activity_task_started_event_attributes.scheduled_event_id: int(
             event.activity_task_started_event_attributes.attempt
@@ -158,11 +158,11 @@ async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> 
     steps: list[ExplainedStep] = []
     causes: list[str] = []
     for event in events:
-        causes += _cause(event)
+        causes += _describe_trigger(event)
         if not event.HasField("activity_task_scheduled_event_attributes"):
             continue
         name = event.activity_task_scheduled_event_attributes.activity_type.name
-        step = await _step(client, event, ends.get(event.event_id), attempts.get(event.event_id, 1))
+        step = await _explain_step(client, event, ends.get(event.event_id), attempts.get(event.event_id, 1))
         # The history does not mark reconciliations, so each is recognized by the activity that begins it.
         if name in _FIRST_STEPS or not passes:
             steps = []
@@ -173,7 +173,7 @@ async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> 
     return passes
 
 
-def _scheduled_by(event: HistoryEvent) -> int:
+def _scheduled_event_id(event: HistoryEvent) -> int:
     """If this event ends an activity, returns the id of the event that scheduled it. Otherwise 0."""
     for kind in ("completed", "failed", "timed_out", "canceled"):
         field = f"activity_task_{kind}_event_attributes"
@@ -182,7 +182,7 @@ def _scheduled_by(event: HistoryEvent) -> int:
     return 0
 
 
-def _cause(event: HistoryEvent) -> list[str]:
+def _describe_trigger(event: HistoryEvent) -> list[str]:
     """Describes a start, a signal or an update, such as `resync from c5c3-orders`. Empty for other events."""
     if event.HasField("workflow_execution_signaled_event_attributes"):
         signal = event.workflow_execution_signaled_event_attributes
@@ -195,27 +195,29 @@ def _cause(event: HistoryEvent) -> list[str]:
     return []
 
 
-async def _step(client: Client, scheduled: HistoryEvent, end: HistoryEvent | None, attempts: int) -> ExplainedStep:
+async def _explain_step(
+    client: Client, scheduled: HistoryEvent, end: HistoryEvent | None, attempts: int
+) -> ExplainedStep:
     attributes = scheduled.activity_task_scheduled_event_attributes
-    at = _time(scheduled.event_time)
+    at = _to_datetime(scheduled.event_time)
     summary = ""
     if scheduled.user_metadata.HasField("summary"):
         (summary,) = await client.data_converter.decode([scheduled.user_metadata.summary], [str])
     step = ExplainedStep(name=attributes.activity_type.name, summary=summary, at=at, attempts=attempts)
     if end is None:
         return step
-    seconds = round((_time(end.event_time) - at).total_seconds(), 3)
+    seconds = round((_to_datetime(end.event_time) - at).total_seconds(), 3)
     failed = False
     outcome = ""
     if end.HasField("activity_task_completed_event_attributes"):
         payloads = end.activity_task_completed_event_attributes.result.payloads
         result = (await client.data_converter.decode(payloads))[0] if payloads else None
-        outcome = _outcome(step.name, result)
+        outcome = _summarize_result(step.name, result)
         if step.name in _FIRST_STEPS and isinstance(result, dict):
             step = step.model_copy(update={"read_uid": (result.get("order") or {}).get("uid", "")})
     elif end.HasField("activity_task_failed_event_attributes"):
         failed = True
-        outcome = await _failure(client, end.activity_task_failed_event_attributes.failure)
+        outcome = await _failure_message(client, end.activity_task_failed_event_attributes.failure)
     elif end.HasField("activity_task_timed_out_event_attributes"):
         failed = True
         outcome = "timed out"
@@ -224,7 +226,7 @@ async def _step(client: Client, scheduled: HistoryEvent, end: HistoryEvent | Non
     return step.model_copy(update={"seconds": seconds, "failed": failed, "outcome": outcome})
 
 
-def _outcome(name: str, result: Any) -> str:
+def _summarize_result(name: str, result: Any) -> str:
     """Summarizes a step's result: its conditions, the remaining children, or "done"."""
     if name == POLL:
         return "change detected"
@@ -247,25 +249,27 @@ def _verdicts(result: dict[str, Any]) -> list[Any]:
     return list((result.get("found") or {}).get("verdicts") or ())
 
 
-async def _pending(client: Client, activity: PendingActivityInfo, steps: Sequence[ExplainedStep]) -> ExplainedStep:
+async def _explain_pending_activity(
+    client: Client, activity: PendingActivityInfo, steps: Sequence[ExplainedStep]
+) -> ExplainedStep:
     """Combines a pending activity's current state with its entry in the history."""
     name = activity.activity_type.name
     known = next((step for step in steps if step.name == name), None)
-    step = known or ExplainedStep(name=name, summary="", at=_time(activity.scheduled_time))
-    failure = await _failure(client, activity.last_failure) if activity.HasField("last_failure") else ""
+    step = known or ExplainedStep(name=name, summary="", at=_to_datetime(activity.scheduled_time))
+    failure = await _failure_message(client, activity.last_failure) if activity.HasField("last_failure") else ""
     due = activity.next_attempt_schedule_time if activity.HasField("next_attempt_schedule_time") else None
     queued = activity.state == PendingActivityState.PENDING_ACTIVITY_STATE_SCHEDULED and activity.attempt == 1
     return step.model_copy(
         update={
             "attempts": activity.attempt,
             "outcome": failure,
-            "next_try": _time(due) if due else None,
+            "next_try": _to_datetime(due) if due else None,
             "queued": queued,
         }
     )
 
 
-async def _failure(client: Client, failure: Failure) -> str:
+async def _failure_message(client: Client, failure: Failure) -> str:
     error = await client.data_converter.decode_failure(failure)
     if isinstance(error, ApplicationError) and error.type == "Settling" and error.details:
         # Return only the cause of the wait. The full message also contains the time until the next poll.
@@ -273,7 +277,7 @@ async def _failure(client: Client, failure: Failure) -> str:
     return str(getattr(error, "message", None) or error)
 
 
-def _time(stamp: Timestamp) -> datetime:
+def _to_datetime(stamp: Timestamp) -> datetime:
     return stamp.ToDatetime(UTC)
 
 

@@ -52,7 +52,7 @@ def check(path: str) -> None:
 def whole(path: str, option: str = "--whole-cacert") -> CaBundle:
     """Returns all certificates of the bundle, without a private key that the file may have. Raises CommandError."""
     pem = _certificates(path)
-    if not _fits(pem):
+    if not _fits_size_limit(pem):
         raise CommandError(f"{option} cannot use {path}: it must be a file that contains certificates, at most 128 KiB")
     return CaBundle(pem, f"all certificates in {path}")
 
@@ -68,7 +68,7 @@ def needed(path: str, auth_url: str, catalog_url: str) -> CaBundle:
         certificates += of_catalog
         if not of_catalog:
             doubt = f"warning: cannot reach or verify the catalog endpoint {catalog_url} (used by K-ORC) from here"
-            if _fits(_certificates(path)):
+            if _fits_size_limit(_certificates(path)):
                 complain(f"{doubt}, so the whole CA bundle is kept")
                 return whole(path)
             complain(f"{doubt}. If it uses a different CA, put both CAs in the OS_CACERT file and add --whole-cacert")
@@ -84,7 +84,7 @@ def is_public(pem: str) -> bool:
     return all(block.decode() in public for block in _PEM.findall(pem.encode()))
 
 
-def _fits(pem: str) -> bool:
+def _fits_size_limit(pem: str) -> bool:
     return 0 < len(pem) <= MOST_BYTES
 
 
@@ -100,7 +100,7 @@ def _from_bundle(url: str, path: str) -> list[str]:
 
     Those are the root, and any intermediates that the server does not send. The result is empty after a failure.
     """
-    adapter = _Recording()
+    adapter = _ChainRecordingAdapter()
     with requests.Session() as session:
         session.mount("https://", adapter)
         try:
@@ -128,7 +128,7 @@ class VerifyingAdapter(HTTPAdapter):
         return host, {**pool, "ssl_context": self._context}
 
 
-class _Recording(VerifyingAdapter):
+class _ChainRecordingAdapter(VerifyingAdapter):
     """An adapter for `requests` that records the certificate chains of the last TLS handshake.
 
     `requests` is used instead of a bare socket, because it connects through the user's proxy.

@@ -68,9 +68,9 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
 
     Raises CommandError if it is unusable.
     """
-    cloud, source, overridden = _cloud(name or os.environ.get("OS_CLOUD", "").strip() or None)
+    cloud, source, overridden = _load_cloud(name or os.environ.get("OS_CLOUD", "").strip() or None)
     config = cloud.config
-    given = _auth(config)
+    given = _auth_fields(config)
     auth_url = versioned(given.pop("auth_url", ""))
     type_ = config.get("auth_type") or "password"
     if type_ not in _TYPES:
@@ -90,7 +90,7 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
         ca_file = os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE") or ""
     return AdminCloud(
         auth_url=auth_url,
-        ca_file=_checked(ca_file) if ca_file and auth_url.startswith("https:") else "",
+        ca_file=_validate_ca_file(ca_file) if ca_file and auth_url.startswith("https:") else "",
         auth=_with_secret({**given, **domains}),
         region=cloud.get_region_name("identity") or "",
         service_region=cloud.get_region_name() or "",
@@ -103,12 +103,12 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
 
 def of_entry(entry: Mapping[str, Any], ca_file: str) -> AdminCloud:
     """Returns the login of one cloud in a Secret's clouds.yaml. Its paths, plugins and profiles are ignored."""
-    auth = _auth(entry)
+    auth = _auth_fields(entry)
     auth_url = versioned(auth.pop("auth_url", ""))
     return AdminCloud(auth_url, {**auth, **_default_domains(auth, entry)}, region="", interface="", ca_file=ca_file)
 
 
-def _cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
+def _load_cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
     """Loads the cloud's settings with openstacksdk. Returns them, with `source` and `overridden` of `AdminCloud`."""
     # Strip carriage returns, because an openrc file with CRLF line endings leaves one in every value.
     variables = {
@@ -124,11 +124,11 @@ def _cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
         # `defaults`.
         in_files = [known for known in loader.get_cloud_names() if known not in (loader.envvar_key, "defaults")]
         if name is None and "auth_url" not in variables:
-            name = _only(in_files)
+            name = _only_cloud(in_files)
         if name is not None and name not in in_files:
             hint = _USE_OPENRC if "auth_url" in variables else ""
-            raise CommandError(f"there is no cloud {name!r}: {_known(loader, in_files)}{hint}")
-        overridden = _overridden(loader.cloud_config["clouds"][name], variables | secrets) if name else ()
+            raise CommandError(f"there is no cloud {name!r}: {_describe_known_clouds(loader, in_files)}{hint}")
+        overridden = _overriding_variables(loader.cloud_config["clouds"][name], variables | secrets) if name else ()
         # With an empty name, the loader starts from its defaults.
         cloud = loader.get_one(name or "", validate=False, argparse=argparse.Namespace(**variables))
     except ConfigException as error:
@@ -147,7 +147,7 @@ def _cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
     return cloud, source, overridden
 
 
-def _overridden(entry: Mapping[str, Any], variables: Mapping[str, str]) -> tuple[str, ...]:
+def _overriding_variables(entry: Mapping[str, Any], variables: Mapping[str, str]) -> tuple[str, ...]:
     """Returns the names of the variables that differ from the login of this cloud in clouds.yaml."""
     written = entry.get("auth") or {}
     in_both = [key for key in _AUTH if written.get(key) and variables.get(key)]
@@ -175,7 +175,7 @@ def _own_ca_file(config: Mapping[str, Any]) -> str:
     return str(config.get("cacert") or verify or "")
 
 
-def _checked(ca_file: str) -> str:
+def _validate_ca_file(ca_file: str) -> str:
     path = os.path.expanduser(ca_file.rstrip("\r"))
     if "\n" in path or "-----BEGIN" in path:
         raise CommandError("the cloud's cacert must be the path of a file, not an inline certificate")
@@ -183,30 +183,30 @@ def _checked(ca_file: str) -> str:
     return path
 
 
-def _only(clouds: list[str]) -> str:
+def _only_cloud(clouds: list[str]) -> str:
     if not clouds:
         raise CommandError(f"there is no clouds.yaml and no OS_AUTH_URL: {_NO_CLOUD}")
     if len(clouds) > 1:
         raise CommandError(
-            f"clouds.yaml has several clouds: select the admin cloud with --os-cloud ({_listed(clouds)})"
+            f"clouds.yaml has several clouds: select the admin cloud with --os-cloud ({_join_names(clouds)})"
         )
     return clouds[0]
 
 
-def _known(loader: Loader, clouds: list[str]) -> str:
+def _describe_known_clouds(loader: Loader, clouds: list[str]) -> str:
     if not (clouds or loader.config_filename):
         return (
             "no clouds.yaml was found in the current directory, in ~/.config/openstack, in /etc/openstack or at"
             " OS_CLIENT_CONFIG_FILE"
         )
-    return f"{loader.config_filename} has {_listed(clouds) or 'no clouds'}"
+    return f"{loader.config_filename} has {_join_names(clouds) or 'no clouds'}"
 
 
-def _listed(clouds: list[str]) -> str:
+def _join_names(clouds: list[str]) -> str:
     return ", ".join(map(str, clouds))
 
 
-def _auth(config: Mapping[str, Any]) -> dict[str, str]:
+def _auth_fields(config: Mapping[str, Any]) -> dict[str, str]:
     """Returns the fields of a cloud's login, such as `username`. Raises CommandError if a plane cannot use them.
 
     openstacksdk puts the values of OS_* variables at the top level of `config`. They override those under `auth`.

@@ -26,7 +26,7 @@ _GUESSED = tuple(_TAG + name for name in ("int", "float", "bool", "timestamp", "
 
 
 class Loader(OpenStackConfig):
-    """Reads the files by `_parsed`, and raises CommandError for a broken one."""
+    """Reads the files by `_parse_file`, and raises CommandError for a broken one."""
 
     def _load_yaml_json_file(self, filelist: list[str]) -> tuple[str, dict[str, Any]] | tuple[None, None]:
         for path in filelist:
@@ -37,7 +37,7 @@ class Loader(OpenStackConfig):
             except OSError:
                 # Skip unreadable files as `openstack` does, because often only root can read those in /etc/openstack.
                 continue
-            return path, _parsed(path, content)
+            return path, _parse_file(path, content)
         return None, None
 
     def _validate_config_file(self, path: str, data: Any) -> bool:
@@ -46,12 +46,12 @@ class Loader(OpenStackConfig):
         return True
 
 
-def _parsed(path: str, content: bytes) -> Any:
+def _parse_file(path: str, content: bytes) -> Any:
     """Parses a file as JSON or YAML. An error names only the line's number, because the line may have a password."""
     try:
         if path.endswith(".json"):
             return json.loads(content)
-        return yaml.load(content, _AsWritten)
+        return yaml.load(content, _VerbatimLoader)
     except json.JSONDecodeError as error:
         fault = f"line {error.lineno} is not valid JSON"
     except yaml.MarkedYAMLError as error:
@@ -74,7 +74,7 @@ def _line_with_special_space(content: bytes) -> int | None:
     return None
 
 
-class _AsWritten(yaml.SafeLoader):
+class _VerbatimLoader(yaml.SafeLoader):
     """A YAML loader that reads keys, names, ids and secrets as strings, even if they look like `0123` or `yes`."""
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:

@@ -161,24 +161,28 @@ def connect(cloud: AdminCloud, seconds: float = _SECONDS) -> tuple[Session, Acce
 
     The certificate is verified even with `verify: false`, as K-ORC will verify it.
     """
-    plugin = _plugin(cloud)
+    plugin = _auth_plugin(cloud)
     url = cloud.auth_url
     session = Session(plugin, verify=cloud.ca_file or True, timeout=seconds)
     session.session.mount("https://", VerifyingAdapter())
     try:
         return session, cast(AccessInfoV3, plugin.get_access(session))
     except exceptions.SSLError as error:
-        if any(code in _cause(error) for code in ("WRONG_VERSION_NUMBER", "record layer failure")):
+        if any(code in _innermost_error_text(error) for code in ("WRONG_VERSION_NUMBER", "record layer failure")):
             raise CommandError(f"{url} did not respond with TLS: check the URL's scheme and port") from None
         advice = _STORED_CA if cloud.from_secret else _NAME_CA
-        raise CommandError(f"the certificate of {url} is not trusted ({_cause(error)}): {advice}") from None
+        raise CommandError(
+            f"the certificate of {url} is not trusted ({_innermost_error_text(error)}): {advice}"
+        ) from None
     except exceptions.ConnectionError as error:
-        raise KeystoneUnreachable(f"Keystone at {url} is unreachable: {_cause(error)}") from None
+        raise KeystoneUnreachable(f"Keystone at {url} is unreachable: {_innermost_error_text(error)}") from None
     except exceptions.MissingAuthMethods:
         raise CommandError("Keystone requires a second factor for this user: use an application credential") from None
     except exceptions.HttpError as error:
         if _is_keystones_refusal(error):
-            raise LoginRejected(f"Keystone at {url} rejected the credential: {_advice(cloud, error)}") from None
+            raise LoginRejected(
+                f"Keystone at {url} rejected the credential: {_advice_after_rejection(cloud, error)}"
+            ) from None
         raise CommandError(
             f"authentication at {url} returned HTTP {error.http_status}: check the Keystone URL"
         ) from None
@@ -197,7 +201,7 @@ def _is_keystones_refusal(error: exceptions.HttpError) -> bool:
     return is_keystones and (error.http_status == 401 or (error.http_status == 404 and names_credential))
 
 
-def _advice(cloud: AdminCloud, refusal: exceptions.HttpError) -> str:
+def _advice_after_rejection(cloud: AdminCloud, refusal: exceptions.HttpError) -> str:
     """Returns what to check after a refusal, with Keystone's own message if that names a cause."""
     message = _message_of(refusal, cloud)
     if "unsupported method" in message:
@@ -228,7 +232,7 @@ def _message_of(refusal: exceptions.HttpError, cloud: AdminCloud) -> str:
     return message[:_LONGEST_MESSAGE]
 
 
-def _plugin(cloud: AdminCloud) -> v3.Auth:
+def _auth_plugin(cloud: AdminCloud) -> v3.Auth:
     auth: dict[str, Any] = dict(cloud.auth)
     if cloud.has_password:
         return v3.Password(cloud.auth_url, **auth)
@@ -237,7 +241,7 @@ def _plugin(cloud: AdminCloud) -> v3.Auth:
     return v3.ApplicationCredential(cloud.auth_url, **unscoped)
 
 
-def _cause(error: BaseException) -> str:
+def _innermost_error_text(error: BaseException) -> str:
     """Returns the text of the innermost error. The outer ones repeat the URL and name Python's objects."""
     while inner := error.__cause__ or error.__context__:
         error = inner

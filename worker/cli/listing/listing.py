@@ -19,16 +19,16 @@ from workflows.reconcile.order import OrderRef
 
 
 async def run(
-    reach: CliClients, *, selection: Selection, not_ready: bool, reason: str | None, follow: bool, output: str
+    clients: CliClients, *, selection: Selection, not_ready: bool, reason: str | None, follow: bool, output: str
 ) -> int:
     wanted = Filter(selection, not_ready, reason or "")
-    unfiltered = await selecting.selected(reach, selection)
+    unfiltered = await selecting.selected(clients, selection)
     listed = unfiltered.model_copy(update={"orders": tuple(filter(wanted.matches, unfiltered.orders))})
     if follow and listed.answered:
-        selecting.report_unread(listed, selection, reach.settings)
+        selecting.report_unread(listed, selection, clients.settings)
         printer = watch.EventPrinter(listed.orders, output, selection.namespace)
-        changes = watch.OrderWatch(await reach.clusters(), listed, wanted.matches, printer.show)
-        await changes.run(partial(selecting.sources, reach, selection))
+        changes = watch.OrderWatch(await clients.clusters(), listed, wanted.matches, printer.show)
+        await changes.run(partial(selecting.sources, clients, selection))
 
     absent = _absent_names(selection, unfiltered)
     if output in show.DATA:
@@ -40,10 +40,10 @@ async def run(
         elif listed.orders:
             print_table(show.console(uncut=output == "wide"), listed.orders)
         elif listed.answered and not absent:
-            print(_no_orders(selection, unfiltered))
-        selecting.report_unread(listed, selection, reach.settings)
+            print(_no_orders_message(selection, unfiltered))
+        selecting.report_unread(listed, selection, clients.settings)
     for kind, name in absent:
-        complain(f"error: {await _not_found(reach, selection, kind, name)}")
+        complain(f"error: {await _not_found(clients, selection, kind, name)}")
     return 1 if listed.failed or absent else 0
 
 
@@ -61,7 +61,7 @@ def _absent_names(selection: Selection, unfiltered: OrderList) -> list[tuple[str
     return sorted(selection.names - {(order.kind, order.name) for order in unfiltered.orders})
 
 
-def _no_orders(selection: Selection, unfiltered: OrderList) -> str:
+def _no_orders_message(selection: Selection, unfiltered: OrderList) -> str:
     # Do not count another operator's ControlPlanes, because they are hidden unless the user names the kind.
     candidates = [order for order in unfiltered.orders if selection.kinds or not order.foreign]
     if selection.labels or candidates:
@@ -69,7 +69,9 @@ def _no_orders(selection: Selection, unfiltered: OrderList) -> str:
     return f"no orders{selection.in_namespace}"
 
 
-async def _not_found(reach: CliClients, selection: Selection, kind: str, name: str) -> str:
+async def _not_found(clients: CliClients, selection: Selection, kind: str, name: str) -> str:
     cluster = "" if selection.cluster in ("all", MANAGEMENT) else selection.cluster
     ref = OrderRef(kind=kind, cluster=cluster, namespace=selection.namespace, name=name)
-    return f"there is no {kind} {name!r}{selection.in_namespace}{lookup.did_you_mean(await lookup.similar(reach, ref))}"
+    return (
+        f"there is no {kind} {name!r}{selection.in_namespace}{lookup.did_you_mean(await lookup.similar(clients, ref))}"
+    )

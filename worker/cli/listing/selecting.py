@@ -40,17 +40,17 @@ def _is_of_plane(order: Order, plane: str) -> bool:
     return plane in (key, key.partition("/")[2])
 
 
-async def selected(reach: CliClients, selection: Selection) -> OrderList:
+async def selected(clients: CliClients, selection: Selection) -> OrderList:
     """Lists the selected kinds, clusters, namespace and labels. The caller applies a `Filter` for the rest."""
-    listed = await orders.listed(await reach.clusters(), *_scope(reach, selection))
+    listed = await orders.listed(await clients.clusters(), *_scope(clients, selection))
     if selection.kinds:
         return listed
-    unread = tuple(failure for failure in listed.unread if not _is_expected(reach, failure))
+    unread = tuple(failure for failure in listed.unread if not _is_expected(clients, failure))
     return listed.model_copy(update={"unread": unread})
 
 
-async def sources(reach: CliClients, selection: Selection) -> tuple[list[OrderSource], list[FailedList]]:
-    return await orders.sources(await reach.clusters(), *_scope(reach, selection))
+async def sources(clients: CliClients, selection: Selection) -> tuple[list[OrderSource], list[FailedList]]:
+    return await orders.sources(await clients.clusters(), *_scope(clients, selection))
 
 
 def report_unread(listed: OrderList, selection: Selection, given: CommandLineSettings) -> None:
@@ -89,7 +89,7 @@ def report_unread(listed: OrderList, selection: Selection, given: CommandLineSet
         complain(f"not shown, because you have no access: {', '.join(hidden)}")
 
 
-def _is_expected(reach: CliClients, unread: FailedList) -> bool:
+def _is_expected(clients: CliClients, unread: FailedList) -> bool:
     """True if this failure is normal for a tenant, so that it is reported only if the user asked for that kind.
 
     A tenant may not list ControlPlanes, and a target cluster lacks the CRDs of some kinds.
@@ -97,10 +97,10 @@ def _is_expected(reach: CliClients, unread: FailedList) -> bool:
     if unread.forbidden:
         return unread.what == CONTROL_PLANE.plural
     # The kubeconfig may point to a target cluster, where the management-only CRDs are expected to be missing.
-    only_on_management = [kind.plural for kind in reach.kinds.values() if not kind.on_targets]
+    only_on_management = [kind.plural for kind in clients.kinds.values() if not kind.on_targets]
     return unread.unserved and unread.what in only_on_management
 
 
-def _scope(reach: CliClients, selection: Selection) -> tuple[list[Kind], str | None, str, str]:
-    kinds = [kind for name, kind in reach.kinds.items() if not selection.kinds or name in selection.kinds]
+def _scope(clients: CliClients, selection: Selection) -> tuple[list[Kind], str | None, str, str]:
+    kinds = [kind for name, kind in clients.kinds.items() if not selection.kinds or name in selection.kinds]
     return kinds, selection.namespace or None, selection.cluster, selection.labels

@@ -66,7 +66,7 @@ class Table:
             # The table already uses the narrowest layout, so there is no better one to switch to.
             return True
         widths = self._column_widths([row], self._layout)
-        return _total([max(widths[title], self._widths[title]) for title in widths]) <= self._width
+        return _total_width([max(widths[title], self._widths[title]) for title in widths]) <= self._width
 
     def header(self) -> Text:
         line = show.aligned([Text(title) for title in self._widths], list(self._widths.values()))
@@ -105,10 +105,10 @@ class Table:
         }
 
     def _fits(self, rows: Sequence[Row], layout: _Layout) -> bool:
-        return _total(list(self._column_widths(rows, layout).values())) <= self._width
+        return _total_width(list(self._column_widths(rows, layout).values())) <= self._width
 
 
-def _total(widths: Sequence[int]) -> int:
+def _total_width(widths: Sequence[int]) -> int:
     return sum(widths) + show.GAP * (len(widths) - 1)
 
 

@@ -86,12 +86,12 @@ class OrderWatch:
             while True:
                 sources, unread = await discover()
                 for failure in unread:
-                    self._failed(failure)
+                    self._handle_failure(failure)
                 for source in tasks.keys() - sources:
                     tasks.pop(source).cancel()
                 for source in sources:
                     if source not in tasks:
-                        tasks[source] = asyncio.create_task(self._follow(source))
+                        tasks[source] = asyncio.create_task(self._list_and_watch(source))
                 await self._report_for(_DISCOVERY_SECONDS)
         finally:
             for task in tasks.values():
@@ -104,7 +104,7 @@ class OrderWatch:
                 while True:
                     self._report(await self._events.get())
 
-    async def _follow(self, source: OrderSource) -> None:
+    async def _list_and_watch(self, source: OrderSource) -> None:
         """Lists and watches in turns. Without the right to watch, it polls. Without the right to list, it ends."""
         list_has_failed = False
         while True:
@@ -116,7 +116,7 @@ class OrderWatch:
                 unread = orders.unread_of(source.cluster, source.kind.plural, error)
                 if unread.forbidden:
                     return
-                self._failed(unread)
+                self._handle_failure(unread)
                 list_has_failed = True
             else:
                 if list_has_failed and source.cluster in self._failing:
@@ -125,7 +125,7 @@ class OrderWatch:
                 list_has_failed = False
                 # Ignore a broken watch. The loop lists again, and reports an error only if that fails too.
                 with suppress(Exception):
-                    self._relisted(source, [source.order(raw) for raw in listed["items"]])
+                    self._handle_list(source, [source.order(raw) for raw in listed["items"]])
                     await self._watch(cluster, source, version)
             await asyncio.sleep(_RETRY_SECONDS)
 
@@ -134,17 +134,17 @@ class OrderWatch:
         async with aclosing(events):
             async for event in events:
                 if event["type"] != "BOOKMARK":
-                    self._changed(source.order(event["object"]), deleted=event["type"] == "DELETED")
+                    self._handle_change(source.order(event["object"]), deleted=event["type"] == "DELETED")
 
-    def _relisted(self, source: OrderSource, listed: Sequence[Order]) -> None:
+    def _handle_list(self, source: OrderSource, listed: Sequence[Order]) -> None:
         uids = {order.uid for order in listed}
         gone = [order for order in self._known.values() if source.covers(order) and order.uid not in uids]
         for order in gone:
-            self._changed(order, deleted=True)
+            self._handle_change(order, deleted=True)
         for order in listed:
-            self._changed(order, deleted=False)
+            self._handle_change(order, deleted=False)
 
-    def _changed(self, order: Order, *, deleted: bool) -> None:
+    def _handle_change(self, order: Order, *, deleted: bool) -> None:
         before = self._known.pop(order.ref, None)
         if not deleted and self._wanted(order):
             self._known[order.ref] = order
@@ -158,7 +158,7 @@ class OrderWatch:
         elif before.model_dump() != order.model_dump():
             self._events.put_nowait(OrderEvent(type="MODIFIED", order=order))
 
-    def _failed(self, unread: FailedList) -> None:
+    def _handle_failure(self, unread: FailedList) -> None:
         if not unread.forbidden and unread.cluster not in self._failing:
             self._failing.add(unread.cluster)
             complain(f"{unread.sentence}; retrying")

@@ -29,22 +29,22 @@ _URL = re.compile(r"https?://([\w.-]+|\[[0-9A-Fa-f:.]+\])(:(?P<port>[0-9]+))?([/
 _PLACEHOLDER = re.compile(r"\$\((project_id|tenant_id|user_id|public_endpoint)\)s")
 
 
-def _items(text: str) -> list[str]:
+def _split_list(text: str) -> list[str]:
     items = [item.strip() for item in text.split(",") if item.strip()]
     if not items:
         raise click.BadParameter("the value is empty.")
     return items
 
 
-def _namespaces(text: str) -> list[str]:
-    return [arguments.object_name(item) for item in _items(text)]
+def _parse_namespaces(text: str) -> list[str]:
+    return [arguments.object_name(item) for item in _split_list(text)]
 
 
-def _flat(lists: Sequence[Sequence[str]]) -> list[str]:
+def _flatten_unique(lists: Sequence[Sequence[str]]) -> list[str]:
     return list(dict.fromkeys(item for items in lists for item in items))
 
 
-def _plane(text: str) -> tuple[str, str]:
+def _parse_plane(text: str) -> tuple[str, str]:
     namespace, slash, name = text.partition("/")
     if not slash:
         raise click.BadParameter(f"{text!r} is not NAMESPACE/NAME, as in my-cloud/mine.")
@@ -101,13 +101,13 @@ def _mount_path(text: str) -> PurePosixPath:
     return PurePosixPath(text)
 
 
-def _image(text: str) -> str:
+def _parse_image(text: str) -> str:
     if not re.fullmatch(r"[\w\[][\w.:/@+\[\]-]*", text.strip(), re.ASCII) or "://" in text:
         raise click.BadParameter("use REPOSITORY[:TAG], as in registry.example.com/placement:16.0.0.")
     return text.strip()
 
 
-def _command(text: str) -> list[str]:
+def _parse_command(text: str) -> list[str]:
     try:
         return shlex.split(text.replace("\\\n", ""))
     except ValueError as error:
@@ -116,17 +116,17 @@ def _command(text: str) -> list[str]:
 
 def roles_of(given: Sequence[Sequence[str]]) -> list[str]:
     """Returns the roles that the option `ROLES` names, or the default."""
-    return _flat(given) or ["member"]
+    return _flatten_unique(given) or ["member"]
 
 
 ROLES = Option(
     ["--role", "roles"],
-    type=_items,
+    type=_split_list,
     multiple=True,
     metavar="NAME",
     help="A role to assign on the project. Default: member. Repeatable.",
 )
-PLANE = Option(["--plane"], type=_plane, required=True, metavar="NAMESPACE/NAME", help="The ControlPlane.")
+PLANE = Option(["--plane"], type=_parse_plane, required=True, metavar="NAMESPACE/NAME", help="The ControlPlane.")
 _PLANE_AND_NAMESPACE = (
     PLANE,
     Option(
@@ -144,7 +144,7 @@ _PLANE_AND_NAMESPACE = (
     params=[
         Option(
             ["--serve"],
-            type=_namespaces,
+            type=_parse_namespaces,
             multiple=True,
             metavar="NAMESPACE",
             help="The namespace for your ControlPlane. Repeatable.",
@@ -171,7 +171,7 @@ def install(serve: Sequence[Sequence[str]], **given: Any) -> None:
     """
     from worker.cli.manifests import install
 
-    click.echo(install.manifests(serve=_flat(serve), **given), nl=False)
+    click.echo(install.manifests(serve=_flatten_unique(serve), **given), nl=False)
 
 
 @click.group("new", cls=verbs.OrderedGroup)
@@ -285,7 +285,7 @@ def _team(
         Option(["--vhost", "has_vhost"], is_flag=True, help="Order the RabbitMQ vhost NAME-bus too."),
         Option(
             ["--infrastructure-plane"],
-            type=_plane,
+            type=_parse_plane,
             metavar="NAMESPACE/NAME",
             help="The ControlPlane for the database and vhost. Default: the value of --plane.",
         ),
@@ -302,10 +302,12 @@ def _team(
             is_flag=True,
             help="Print a Deployment, its Service and any migration Job instead of the orders.",
         ),
-        Option(["--image"], type=_image, metavar="IMAGE", help="The service's image. Required with --deployment."),
+        Option(
+            ["--image"], type=_parse_image, metavar="IMAGE", help="The service's image. Required with --deployment."
+        ),
         Option(
             ["--command"],
-            type=_command,
+            type=_parse_command,
             metavar="COMMAND",
             help="The command that starts the API server. Default: the image's entrypoint.",
         ),

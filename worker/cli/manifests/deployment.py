@@ -48,7 +48,7 @@ def warnings(service: Service) -> list[str]:
 def manifests(service: Service, server: Server) -> list[Object]:
     printed = [_deployment(service, server), _cluster_service(service, server)]
     if service.has_database and service.settings.migrate:
-        printed.append(_migration(service, server))
+        printed.append(_migration_job(service, server))
     return printed
 
 
@@ -57,7 +57,9 @@ def _deployment(service: Service, server: Server) -> Object:
     spec = _pod_spec(service, server)
     (container,) = spec["containers"]
     if service.has_database and settings.before_start:
-        spec["initContainers"] = [{**container, "name": "before-start", "command": _script(settings.before_start)}]
+        spec["initContainers"] = [
+            {**container, "name": "before-start", "command": _shell_command(settings.before_start)}
+        ]
     if server.command:
         container["command"] = list(server.command)
     # Known services answer `GET /` without a token. Use a TCP probe for others, which may return 401 or 404.
@@ -91,10 +93,10 @@ def _cluster_service(service: Service, server: Server) -> Object:
     }
 
 
-def _migration(service: Service, server: Server) -> Object:
+def _migration_job(service: Service, server: Server) -> Object:
     """Returns a Job, because init containers of several replicas would change the schema at the same time."""
     spec = {**_pod_spec(service, server), "restartPolicy": "OnFailure"}
-    spec["containers"][0]["command"] = _script(service.settings.migrate)
+    spec["containers"][0]["command"] = _shell_command(service.settings.migrate)
     # A Job's pod spec is immutable, so put its hash in the name: a new image then creates a new Job.
     suffix = "-migrate-" + hashlib.sha256(json.dumps(spec).encode()).hexdigest()[:8]
     name = service.name[: _LONGEST_JOB_NAME - len(suffix)] + suffix
@@ -138,7 +140,7 @@ def _cluster_port(service: Service) -> int | None:
     return urlsplit(service.url).port if _is_in_cluster(service) else None
 
 
-def _script(lines: Sequence[str]) -> list[str]:
+def _shell_command(lines: Sequence[str]) -> list[str]:
     return ["sh", "-ec", "\n".join(lines)]
 
 

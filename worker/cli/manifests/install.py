@@ -36,7 +36,7 @@ def manifests(*, serve: Sequence[str], operator_namespace: str, kubeconfig: Path
     objects += _load(*(f"crds/{file.name}" for file in sorted(_DEPLOY.glob("crds/*.yaml"))))
     unlabelled = [printing.namespace_object(namespace) for namespace in serve]
     if serve:
-        objects += _definition_of_planes(kubeconfig, context)
+        objects += _control_plane_crd(kubeconfig, context)
         objects += [each for each in _load("rbac/planes.yaml") if each["metadata"]["name"] != _STORES]
         policy, idle_binding, binding = _load("chart/files/plane-namespaces.yaml")
         objects += [_binding_for(binding, namespace) for namespace in serve]
@@ -48,7 +48,7 @@ def manifests(*, serve: Sequence[str], operator_namespace: str, kubeconfig: Path
         )
     for each in objects:
         each["metadata"]["labels"] = {**each["metadata"].get("labels", {}), **LABELS}
-        _move(each, operator_namespace)
+        _replace_namespace(each, operator_namespace)
     return printing.as_yaml([*unlabelled, *objects])
 
 
@@ -57,7 +57,7 @@ def _load(*files: str) -> list[Object]:
     return [each for file in files for each in yaml.load_all((_DEPLOY / file).read_bytes(), loader) if each]
 
 
-def _definition_of_planes(kubeconfig: Path | None, context: str | None) -> list[Object]:
+def _control_plane_crd(kubeconfig: Path | None, context: str | None) -> list[Object]:
     """Returns our CRD of ControlPlane, unless the cluster has another. Ours is only a part of CobaltCore's."""
     (ours,) = _load("crds/upstream/controlplanes.yaml")
     try:
@@ -85,7 +85,7 @@ def _binding_for(example: Object, namespace: str) -> Object:
     return binding
 
 
-def _move(manifest: Object, namespace: str) -> None:
+def _replace_namespace(manifest: Object, namespace: str) -> None:
     """Replaces the product's namespace in the manifest."""
     if manifest["kind"] == "Namespace" and manifest["metadata"]["name"] == _SYSTEM:
         manifest["metadata"]["name"] = namespace

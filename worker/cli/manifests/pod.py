@@ -46,10 +46,10 @@ def warnings(service: Service) -> list[str]:
 
 
 def spec(service: Service) -> Object:
-    env = _keystone(service) + _for_its_type(service)
-    env += [_delivered(variable, order, "url") for order, variable in service.database_orders.items()]
+    env = _keystone_env(service) + _service_type_env(service)
+    env += [_env_from_secret(variable, order, "url") for order, variable in service.database_orders.items()]
     if service.has_vhost:
-        env += _messaging(service)
+        env += _messaging_env(service)
 
     names = [order["metadata"]["name"] for order in orders(service)]
     mounts = [{"name": name, "mountPath": str(service.mount_path / name), "readOnly": True} for name in names]
@@ -59,13 +59,13 @@ def spec(service: Service) -> Object:
     }
 
 
-def _keystone(service: Service) -> list[Object]:
+def _keystone_env(service: Service) -> list[Object]:
     section = "OS_KEYSTONE_AUTHTOKEN"
     return [
-        *_account(service, section),
-        *_login(service, section, *_ENDPOINT),
-        _delivered(f"{section}__WWW_AUTHENTICATE_URI", service.name, "OS_AUTH_URL"),
-        _ca_file(service, f"{section}__CAFILE"),
+        *_account_env(service, section),
+        *_auth_options_env(service, section, *_ENDPOINT),
+        _env_from_secret(f"{section}__WWW_AUTHENTICATE_URI", service.name, "OS_AUTH_URL"),
+        _ca_file_env(service, f"{section}__CAFILE"),
         # Without the service type, keystonemiddleware rejects every application credential that has access rules.
         {"name": f"{section}__SERVICE_TYPE", "value": service.service_type},
         # Require the service role, because a service token bypasses access rules, and before keystonemiddleware 13, any
@@ -74,38 +74,38 @@ def _keystone(service: Service) -> list[Object]:
     ]
 
 
-def _for_its_type(service: Service) -> list[Object]:
+def _service_type_env(service: Service) -> list[Object]:
     settings = service.settings
     env: list[Object] = [{"name": name, "value": value} for name, value in settings.values.items()]
-    env += [_ca_file(service, variable) for variable in settings.ca_files]
+    env += [_ca_file_env(service, variable) for variable in settings.ca_files]
     for section in settings.clients:
-        env += [*_account(service, section), _ca_file(service, f"{section}__CAFILE")]
+        env += [*_account_env(service, section), _ca_file_env(service, f"{section}__CAFILE")]
     # Set only the region for calls to other services, because the interface in the Secret applies only to Keystone.
-    env += [_delivered(variable, service.name, "OS_REGION_NAME") for variable in settings.regions]
+    env += [_env_from_secret(variable, service.name, "OS_REGION_NAME") for variable in settings.regions]
     if settings.trustee and service.has_password:
         # Omit the project from the trustee section, because its tokens are scoped to a trust.
-        env += _login(service, settings.trustee, *_KEYSTONE, *_PASSWORD)
+        env += _auth_options_env(service, settings.trustee, *_KEYSTONE, *_PASSWORD)
     return env
 
 
-def _account(service: Service, section: str) -> list[Object]:
+def _account_env(service: Service, section: str) -> list[Object]:
     credential = (*_PASSWORD, *_PROJECT) if service.has_password else _APPLICATION_CREDENTIAL
-    return _login(service, section, *_KEYSTONE, *credential)
+    return _auth_options_env(service, section, *_KEYSTONE, *credential)
 
 
-def _login(service: Service, section: str, *options: str) -> list[Object]:
-    return [_delivered(f"{section}__{option}", service.name, f"OS_{option}") for option in options]
+def _auth_options_env(service: Service, section: str, *options: str) -> list[Object]:
+    return [_env_from_secret(f"{section}__{option}", service.name, f"OS_{option}") for option in options]
 
 
-def _ca_file(service: Service, variable: str) -> Object:
+def _ca_file_env(service: Service, variable: str) -> Object:
     # The key is optional, because the Secret contains it only if Keystone uses a private CA.
-    return _delivered(variable, service.name, "OS_CACERT", optional=True)
+    return _env_from_secret(variable, service.name, "OS_CACERT", optional=True)
 
 
-def _messaging(service: Service) -> list[Object]:
+def _messaging_env(service: Service) -> list[Object]:
     section = "OS_OSLO_MESSAGING_RABBIT"
     return [
-        _delivered("OS_DEFAULT__TRANSPORT_URL", service.vhost_order, "transport_url"),
+        _env_from_secret("OS_DEFAULT__TRANSPORT_URL", service.vhost_order, "transport_url"),
         # Use quorum queues, because RabbitMQ 4.3 rejects the transient queues that oslo.messaging declares by default.
         {"name": f"{section}__RABBIT_QUORUM_QUEUE", "value": "true"},
         {"name": f"{section}__RABBIT_TRANSIENT_QUORUM_QUEUE", "value": "true"},
@@ -115,7 +115,7 @@ def _messaging(service: Service) -> list[Object]:
     ]
 
 
-def _delivered(variable: str, order: str, key: str, *, optional: bool = False) -> Object:
+def _env_from_secret(variable: str, order: str, key: str, *, optional: bool = False) -> Object:
     reference: Object = {"name": secret_name(order), "key": key}
     if optional:
         reference["optional"] = True

@@ -53,14 +53,14 @@ class Service:
 
 
 def orders(service: Service) -> list[Object]:
-    printed = [_registration(service)]
-    printed += [_database(service, name) for name in service.database_orders]
+    printed = [_keystone_service_order(service)]
+    printed += [_database_order(service, name) for name in service.database_orders]
     if service.has_vhost:
-        printed.append(_vhost(service))
+        printed.append(_vhost_order(service))
     return printed
 
 
-def _registration(service: Service) -> Object:
+def _keystone_service_order(service: Service) -> Object:
     spec = {
         "catalog": {"serviceType": service.service_type, "endpoints": [{"interface": "public", "url": service.url}]},
         "account": {
@@ -74,13 +74,13 @@ def _registration(service: Service) -> Object:
     return printing.order(kinds.KEYSTONE_SERVICE, service.namespace, service.name, service.plane, spec)
 
 
-def _database(service: Service, name: str) -> Object:
+def _database_order(service: Service, name: str) -> Object:
     secret = {"formats": [URL], "caFile": str(service.mount_path / name / "ca.crt")}
     spec = {"deletionPolicy": "Retain", "secret": secret}
     return printing.order(kinds.MARIADB_DATABASE, service.namespace, name, service.infrastructure_plane, spec)
 
 
-def _vhost(service: Service) -> Object:
+def _vhost_order(service: Service) -> Object:
     name = service.vhost_order
     spec = {"deletionPolicy": "Retain"}
     return printing.order(kinds.RABBITMQ_VHOST, service.namespace, name, service.infrastructure_plane, spec)

@@ -56,23 +56,27 @@ def orders_of(
     user = f"{name}-owner"
     as_user = {"userRef": {"name": user}, "projectRef": {"name": name}}
     orders = [order(kinds.KEYSTONE_PROJECT, name, project), order(kinds.KEYSTONE_USER, user, {})]
-    # Have GitOps prune the project and user last, but not the role assignments: a renamed assignment counts as a
+    # Make Argo CD prune the project and user last, but not the role assignments: a renamed assignment counts as a
     # duplicate until the old one is deleted.
     for referenced in orders:
         referenced["metadata"]["annotations"] = dict(_PRUNE_LAST)
     for role in roles:
-        orders.append(order(kinds.KEYSTONE_ROLE_ASSIGNMENT, _joined(user, role), {**as_user, "role": role}))
+        orders.append(
+            order(kinds.KEYSTONE_ROLE_ASSIGNMENT, _join_as_object_name(user, role), {**as_user, "role": role})
+        )
     orders.append(order(kinds.KEYSTONE_APPLICATION_CREDENTIAL, name, {**as_user, "secret": {"cloudName": name}}))
     for group in groups:
         named = {"name": group.name, "domainName": group.domain} if group.domain else {"name": group.name}
         for role in roles:
             spec = {"group": named, "projectRef": {"name": name}, "role": role}
-            orders.append(order(kinds.KEYSTONE_ROLE_ASSIGNMENT, _joined(name, group.name, group.domain, role), spec))
+            orders.append(
+                order(kinds.KEYSTONE_ROLE_ASSIGNMENT, _join_as_object_name(name, group.name, group.domain, role), spec)
+            )
     _check_names(orders)
     return orders
 
 
-def _joined(*parts: str) -> str:
+def _join_as_object_name(*parts: str) -> str:
     """Returns an object's name from Keystone's names, which may have any character."""
     return re.sub("[^a-z0-9]+", "-", " ".join(parts).lower()).strip("-")
 

@@ -60,7 +60,7 @@ class EditResult(Model):
 
 
 class _EditTarget(NamedTuple):
-    reach: CliClients
+    clients: CliClients
     management: Cluster
     namespace: str
     name: str
@@ -79,13 +79,13 @@ def run(
     **given: Any,
 ) -> None:
     """Runs `assign` or `unassign`. Prints its result on stdout, and its notes on stderr. Raises CommandError."""
-    reach = CliClients(None, checked_settings(), kubeconfig, context)
+    clients = CliClients(None, checked_settings(), kubeconfig, context)
 
     async def edit() -> tuple[EditResult, list[str]]:
-        management = (await reach.clusters()).management
-        return await command(_EditTarget(reach, management, namespace, name, dry_run), **given)
+        management = (await clients.clusters()).management
+        return await command(_EditTarget(clients, management, namespace, name, dry_run), **given)
 
-    edited, notes = run_connected(reach, edit)
+    edited, notes = run_connected(clients, edit)
     if output in show.DATA:
         show.data(edited, output)
     else:
@@ -114,16 +114,16 @@ async def assign(
         consents.assign(complete, catalog_entries, ids_given=all(project.id for project in named))
         consents.allow_services(allow_services)
 
-    edited, plane = await _write(target, edit)
+    edited, plane = await _apply_edit(target, edit)
     notes = [*await _missing_places(target, edited), *_shared_projects(AssignmentEditor.of(plane), complete)]
     after = ControlPlane.model_validate(plane)
     for change in edited.changes:
         if change.effect is EditEffect.ASSIGNED and is_prefix(change.namespace):
-            notes += await prefixes.notes(await target.reach.clusters(), after, change.namespace, change.cluster)
+            notes += await prefixes.notes(await target.clients.clusters(), after, change.namespace, change.cluster)
     # Do not warn about missing roles if the ControlPlane provides only databases and vhosts, which need none.
     if not has_only_infrastructure(plane["spec"]):
         notes += _without_roles(edited, after)
-    return edited, [*notes, *_consequences(edited), *_tool_warning(edited, plane)]
+    return edited, [*notes, *_consequences(edited), *_managing_tool_warning(edited, plane)]
 
 
 async def unassign(
@@ -139,19 +139,19 @@ async def unassign(
                 " --fall-back-to-prefix"
             )
 
-    edited, plane = await _write(target, edit)
+    edited, plane = await _apply_edit(target, edit)
     # Skip entries for target clusters, because KeystoneServices exist only on the management cluster.
     namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.has_parts)]
     remaining = _remaining_services(ControlPlane.model_validate(plane), [*namespaces, *withdraw_services])
     remaining += [f"warning: {text}" for text in AssignmentEditor.of(plane).left_under_prefix(entries)]
-    return edited, [*_consequences(edited), *remaining, *_tool_warning(edited, plane)]
+    return edited, [*_consequences(edited), *remaining, *_managing_tool_warning(edited, plane)]
 
 
 async def _read(target: _EditTarget) -> Object:
     return await live.read(target.management, target.namespace, target.name)
 
 
-async def _write(target: _EditTarget, edit: Callable[[AssignmentEditor], None]) -> tuple[EditResult, Object]:
+async def _apply_edit(target: _EditTarget, edit: Callable[[AssignmentEditor], None]) -> tuple[EditResult, Object]:
     """Applies `edit` to the live plane, again after a conflict. Returns the result and the plane as it is then."""
     key = f"{target.namespace}/{target.name}"
     for attempt in range(_ATTEMPTS):
@@ -223,7 +223,7 @@ async def _check_roles(management: Cluster, plane: ControlPlane, entries: Sequen
     try:
         if await stored_credential.record_of(management, plane) is None:
             raise CommandError("the ControlPlane has no admin credential that the operator has verified")
-        async with _keystone(management, plane) as (session, url):
+        async with _keystone_session(management, plane) as (session, url):
             await asyncio.to_thread(roles.refuse_unknown, session, url, new)
     except roles.UnknownRole:
         raise
@@ -238,7 +238,7 @@ async def _find_projects(management: Cluster, plane: ControlPlane, named: Sequen
     wanted = [project._replace(domain=project.domain or plane.admin_domain) for project in named]
     projects.refuse_reserved(plane, wanted)
     try:
-        async with _keystone(management, plane) as (session, url):
+        async with _keystone_session(management, plane) as (session, url):
             return [await asyncio.to_thread(projects.find, KeystoneLister(session, url), project) for project in wanted]
     except projects.UnknownProject:
         raise
@@ -250,7 +250,7 @@ async def _find_projects(management: Cluster, plane: ControlPlane, named: Sequen
 
 
 @asynccontextmanager
-async def _keystone(management: Cluster, plane: ControlPlane) -> AsyncIterator[tuple[Session, str]]:
+async def _keystone_session(management: Cluster, plane: ControlPlane) -> AsyncIterator[tuple[Session, str]]:
     """Logs in as K-ORC does for the plane. Yields the session and Keystone's address."""
     if not plane.admin_credential_ready:
         # Do not log in: Keystone may be rejecting the credential, and another attempt could lock the admin account.
@@ -284,7 +284,7 @@ async def _missing_places(target: _EditTarget, edited: EditResult) -> list[str]:
                 warnings.append(f"warning: there is no namespace {some(sorted(missing))} yet")
     if clusters := {change.cluster for change in added if change.cluster}:
         with suppress(ClusterError):
-            if missing := clusters - set(await (await target.reach.clusters()).registered()):
+            if missing := clusters - set(await (await target.clients.clusters()).registered()):
                 warnings.append(f"warning: there is no registered cluster {some(sorted(missing))} yet")
     return warnings
 
@@ -339,7 +339,7 @@ def _remaining_services(plane: ControlPlane, namespaces: Sequence[str]) -> list[
     return warnings
 
 
-def _tool_warning(edited: EditResult, plane: Object) -> list[str]:
+def _managing_tool_warning(edited: EditResult, plane: Object) -> list[str]:
     """Warns if a GitOps tool or Helm manages the plane, and so may undo the edit."""
     tool = live.managing_tool(plane)
     if edited.changed and tool:

@@ -80,7 +80,7 @@ class AssignmentEditor:
     def applying_to(self, namespace: str, cluster: str) -> Entry | None:
         """Returns the entry that applies to the namespace, which may be that of a prefix."""
         names = matching_entry_names(namespace, self.namespace)
-        return next(filter(None, (self._first(Assignment(name, cluster, ())) for name in names)), None)
+        return next(filter(None, (self._first_matching_entry(Assignment(name, cluster, ())) for name in names)), None)
 
     def uses(self, field_name: str) -> bool:
         """True if an entry has a value in this field."""
@@ -89,7 +89,7 @@ class AssignmentEditor:
     def allowed_to_use(self, project_id: str) -> list[str]:
         """Returns the namespaces that may use the existing project, each as NAMESPACE[@CLUSTER]."""
         entries = [entry for entry in self.entries if project_id in (project.id for project in _projects(entry))]
-        return [_place(entry) for entry in entries]
+        return [_qualified_namespace(entry) for entry in entries]
 
     def patch_from(self, before: AssignmentEditor) -> dict[str, Any]:
         """Returns the `spec` of a merge patch, with only the lists that differ from `before`."""
@@ -110,8 +110,8 @@ class AssignmentEditor:
 
         ids_given  the user has named the projects' ids, so a project may replace another of the same name
         """
-        for assignment in _merged(assignments):
-            before = self._first(assignment)
+        for assignment in _merge_assignments(assignments):
+            before = self._first_matching_entry(assignment)
             entry = dict(before or _new_entry(assignment))
             if assignment.roles and set(assignment.roles) != set(_roles(entry)):
                 entry["allowedRoles"] = list(assignment.roles)
@@ -119,7 +119,7 @@ class AssignmentEditor:
                 entry["allowedGroups"] = [_group_fields(group) for group in assignment.groups]
             for project in assignment.projects:
                 if not ids_given:
-                    _refuse_namesake(assignment, _projects(entry), project)
+                    _reject_same_name_project(assignment, _projects(entry), project)
                 _add_project(entry, project)
             if catalog_entries is not None and catalog_entries != entry.get("allowCatalogEntries", False):
                 entry["allowCatalogEntries"] = catalog_entries
@@ -132,15 +132,19 @@ class AssignmentEditor:
         """Removes every entry of each namespace, or only the roles, groups and projects that are named."""
         whole = [assignment for assignment in assignments if not assignment.has_parts]
         in_part = [assignment for assignment in assignments if assignment.has_parts]
-        for assignment in (*_merged(whole), *_merged(in_part)):
-            before = self._first(assignment)
+        for assignment in (*_merge_assignments(whole), *_merge_assignments(in_part)):
+            before = self._first_matching_entry(assignment)
             if before is None:
-                self._record(assignment, EditEffect.NONE, f"{self._absence(assignment)}{self._elsewhere(assignment)}")
+                self._record_change(
+                    assignment,
+                    EditEffect.NONE,
+                    f"{self._describe_missing_entry(assignment)}{self._other_entries_remark(assignment)}",
+                )
             elif assignment.has_parts:
                 entry = dict(before)
                 if set(assignment.roles) & set(_roles(before)):
                     entry["allowedRoles"] = [role for role in _roles(before) if role not in assignment.roles]
-                kept = self._without(_groups(before), assignment.groups)
+                kept = self._groups_except(_groups(before), assignment.groups)
                 if kept != _groups(before):
                     entry["allowedGroups"] = [_group_fields(group) for group in kept]
                 for project in assignment.projects:
@@ -149,28 +153,31 @@ class AssignmentEditor:
             else:
                 count = len(self.entries)
                 self.entries = [entry for entry in self.entries if not _matches(entry, assignment)]
-                duplicates = _duplicates(count - len(self.entries) - 1)
-                text = f"unassigned; it had {_rights(before)}{duplicates}{self._elsewhere(assignment)}"
-                self._record(assignment, EditEffect.UNASSIGNED, text)
+                duplicates = _duplicates_remark(count - len(self.entries) - 1)
+                other_entries = self._other_entries_remark(assignment)
+                text = f"unassigned; it had {_describe_permissions(before)}{duplicates}{other_entries}"
+                self._record_change(assignment, EditEffect.UNASSIGNED, text)
 
     def left_under_prefix(self, unassigned: Iterable[Assignment]) -> list[str]:
         """Describes each of these namespaces that has no entry of its own, but is still allowed by a prefix."""
         descriptions = []
-        for assignment in _merged(unassigned):
+        for assignment in _merge_assignments(unassigned):
             entry = self.applying_to(assignment.namespace, assignment.cluster)
             if entry and not _matches(entry, assignment):
                 subject = place(assignment.namespace, assignment.cluster)
-                descriptions.append(f"{subject} also matches {_place(entry)}, which has {_rights(entry)}")
+                descriptions.append(
+                    f"{subject} also matches {_qualified_namespace(entry)}, which has {_describe_permissions(entry)}"
+                )
         return descriptions
 
     def allow_services(self, namespaces: Iterable[str]) -> None:
         for namespace in dict.fromkeys(namespaces):
             subject = Assignment(namespace, "", ())
             if namespace in self.services:
-                self._record(subject, EditEffect.NONE, "may already order KeystoneServices")
+                self._record_change(subject, EditEffect.NONE, "may already order KeystoneServices")
             else:
                 self.services.append(namespace)
-                self._record(
+                self._record_change(
                     subject, EditEffect.SERVICES_ALLOWED, "may order KeystoneServices, which can request any role"
                 )
 
@@ -179,38 +186,40 @@ class AssignmentEditor:
             subject = Assignment(namespace, "", ())
             if namespace in self.services:
                 self.services = [other for other in self.services if other != namespace]
-                self._record(subject, EditEffect.SERVICES_WITHDRAWN, "is no longer listed for KeystoneServices")
+                self._record_change(subject, EditEffect.SERVICES_WITHDRAWN, "is no longer listed for KeystoneServices")
             else:
-                self._record(subject, EditEffect.NONE, "is not listed for KeystoneServices")
+                self._record_change(subject, EditEffect.NONE, "is not listed for KeystoneServices")
 
-    def _first(self, assignment: Assignment) -> Entry | None:
+    def _first_matching_entry(self, assignment: Assignment) -> Entry | None:
         return next((entry for entry in self.entries if _matches(entry, assignment)), None)
 
     def _with_domain(self, groups: Iterable[GroupName]) -> set[GroupName]:
         return {GroupName(group.name, group.domain or self.domain) for group in groups}
 
-    def _without(self, groups: Iterable[GroupName], others: Iterable[GroupName]) -> list[GroupName]:
+    def _groups_except(self, groups: Iterable[GroupName], others: Iterable[GroupName]) -> list[GroupName]:
         unwanted = self._with_domain(others)
         return [group for group in groups if unwanted.isdisjoint(self._with_domain([group]))]
 
-    def _absence(self, assignment: Assignment) -> str:
+    def _describe_missing_entry(self, assignment: Assignment) -> str:
         is_allowed = self.applying_to(assignment.namespace, assignment.cluster) is not None
         return "has no entry of its own" if is_allowed else "is not assigned"
 
     def _add(self, assignment: Assignment, entry: Entry) -> None:
         """Appends a new entry, and records what it takes away from a namespace that a prefix allowed."""
         prefix = self.applying_to(assignment.namespace, assignment.cluster)
-        text = f"assigned, with {_rights(entry)}"
+        text = f"assigned, with {_describe_permissions(entry)}"
         if prefix:
             _reject_addition_to_prefix(entry, prefix)
-            text += f"; this overrides {_place(prefix)}, which has {_rights(prefix)}"
+            text += f"; this overrides {_qualified_namespace(prefix)}, which has {_describe_permissions(prefix)}"
         self.entries.append(entry)
-        self._record(assignment, EditEffect.ASSIGNED, text, *self._removed(prefix or {}, entry))
+        self._record_change(assignment, EditEffect.ASSIGNED, text, *self._removed_permissions(prefix or {}, entry))
 
-    def _removed(self, before: Entry, entry: Entry) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
+    def _removed_permissions(
+        self, before: Entry, entry: Entry
+    ) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
         """Returns the roles, groups and project IDs that only `before` allows."""
         roles = tuple(role for role in _roles(before) if role not in _roles(entry))
-        groups = tuple(map(str, self._without(_groups(before), _groups(entry))))
+        groups = tuple(map(str, self._groups_except(_groups(before), _groups(entry))))
         kept_ids = {project.id for project in _projects(entry)}
         return roles, groups, tuple(project.id for project in _projects(before) if project.id not in kept_ids)
 
@@ -223,17 +232,17 @@ class AssignmentEditor:
         position = self.entries.index(before)
         later = [other for other in self.entries[position + 1 :] if not _matches(other, assignment)]
         self.entries = [*self.entries[:position], entry, *later]
-        duplicates = _duplicates(count - len(self.entries))
+        duplicates = _duplicates_remark(count - len(self.entries))
 
         if entry != before:
-            text = f"now has {_rights(entry)}; it had {_rights(before)}{duplicates}"
-            self._record(assignment, EditEffect.CHANGED, text, *self._removed(before, entry))
+            text = f"now has {_describe_permissions(entry)}; it had {_describe_permissions(before)}{duplicates}"
+            self._record_change(assignment, EditEffect.CHANGED, text, *self._removed_permissions(before, entry))
         elif duplicates:
-            self._record(assignment, EditEffect.CHANGED, f"keeps {_rights(entry)}{duplicates}")
+            self._record_change(assignment, EditEffect.CHANGED, f"keeps {_describe_permissions(entry)}{duplicates}")
         else:
-            self._record(assignment, EditEffect.NONE, f"unchanged, with {_rights(entry)}")
+            self._record_change(assignment, EditEffect.NONE, f"unchanged, with {_describe_permissions(entry)}")
 
-    def _elsewhere(self, assignment: Assignment) -> str:
+    def _other_entries_remark(self, assignment: Assignment) -> str:
         """Returns a remark such as "; still assigned: shop@edge" for the entries that the user may have meant too.
 
         These are the namespace's entries on other clusters and, for a prefix, the more specific entries.
@@ -246,10 +255,10 @@ class AssignmentEditor:
             else:
                 is_related = entry["namespace"] in names
             if is_related:
-                places.append(_place(entry))
+                places.append(_qualified_namespace(entry))
         return f"; still assigned: {', '.join(dict.fromkeys(places))}" if places else ""
 
-    def _record(
+    def _record_change(
         self,
         subject: Assignment,
         effect: EditEffect,
@@ -270,7 +279,7 @@ class AssignmentEditor:
         self.changes.append(change)
 
 
-def _merged(assignments: Iterable[Assignment]) -> list[Assignment]:
+def _merge_assignments(assignments: Iterable[Assignment]) -> list[Assignment]:
     """Returns one assignment for each namespace and cluster. A repeated one gets the parts of both."""
     merged: dict[tuple[str, str], Assignment] = {}
     for assignment in assignments:
@@ -294,7 +303,7 @@ def _cluster(entry: Entry) -> str:
     return str((entry.get("targetClusterRef") or {}).get("name", ""))
 
 
-def _place(entry: Entry) -> str:
+def _qualified_namespace(entry: Entry) -> str:
     return place(entry["namespace"], _cluster(entry))
 
 
@@ -324,7 +333,7 @@ def _same_name(one: ProjectName, other: ProjectName) -> bool:
     return same_domain and keystone_name_key(one.name) == keystone_name_key(other.name)
 
 
-def _refuse_namesake(assignment: Assignment, allowed: Iterable[ProjectName], project: ProjectName) -> None:
+def _reject_same_name_project(assignment: Assignment, allowed: Iterable[ProjectName], project: ProjectName) -> None:
     """Raises CommandError if the name is allowed with another id.
 
     A repeated command must not allow a stranger's project.
@@ -342,10 +351,11 @@ def _reject_addition_to_prefix(entry: Entry, prefix: Entry) -> None:
     """Raises CommandError if an apparent addition, such as `pr-17 --group ops`, would remove all roles."""
     is_addition = _groups(entry) or _projects(entry) or entry.get("allowCatalogEntries")
     if is_addition and _roles(prefix) and not _roles(entry):
-        with_roles = shlex.quote(f"{_place(entry)}={','.join(_roles(prefix))}")
+        with_roles = shlex.quote(f"{_qualified_namespace(entry)}={','.join(_roles(prefix))}")
         raise CommandError(
-            f"nothing was changed, because a new entry for {_place(entry)} would override {_place(prefix)}, which has"
-            f" {_rights(prefix)}. Repeat the command with everything that the namespace should keep, as in {with_roles}"
+            f"nothing was changed, because a new entry for {_qualified_namespace(entry)} would override"
+            f" {_qualified_namespace(prefix)}, which has {_describe_permissions(prefix)}. Repeat the command with"
+            f" everything that the namespace should keep, as in {with_roles}"
         )
 
 
@@ -369,7 +379,7 @@ def _matches(entry: Entry, assignment: Assignment) -> bool:
     return entry["namespace"] == assignment.namespace and _cluster(entry) == assignment.cluster
 
 
-def _rights(entry: Entry) -> str:
+def _describe_permissions(entry: Entry) -> str:
     rights = [f"the roles {','.join(_roles(entry))}" if _roles(entry) else "no roles"]
     if groups := _groups(entry):
         rights.append(f"the groups {', '.join(repr(str(group)) for group in groups)}")
@@ -380,5 +390,5 @@ def _rights(entry: Entry) -> str:
     return " and ".join(rights)
 
 
-def _duplicates(count: int) -> str:
+def _duplicates_remark(count: int) -> str:
     return f"; duplicate entries removed: {count}" if count else ""

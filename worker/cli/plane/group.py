@@ -40,11 +40,11 @@ _PROJECT_DOMAIN = Option(
 )
 
 
-def _group(help_: str) -> Option:
+def _group_option(help_: str) -> Option:
     return Option(["--group", "groups"], type=arguments.group_name, multiple=True, metavar="NAME[@DOMAIN]", help=help_)
 
 
-def _project(help_: str) -> Option:
+def _project_option(help_: str) -> Option:
     return Option(["--project", "projects"], type=arguments.keystone_name, multiple=True, metavar="NAME", help=help_)
 
 
@@ -71,7 +71,7 @@ def plane() -> None:
             metavar=_ENTRY,
             help="A namespace that may create orders, and the roles that it may request. Repeatable.",
         ),
-        _group("A Keystone group to which the namespaces in --assign may grant roles. Repeatable."),
+        _group_option("A Keystone group to which the namespaces in --assign may grant roles. Repeatable."),
         _ALLOW_SERVICES,
         _ANY_ROLE,
         Option(
@@ -122,13 +122,13 @@ def _update(name: str, namespace: str | None, **given: Any) -> None:
         raise click.UsageError("--os-cloud needs --credential.")
     if not given["new_credential"] and given["auth_url"] is None and given["cacert"] is None:
         raise click.UsageError("Specify what to change: --credential, --auth-url URL or --cacert FILE.")
-    namespace, name = _place(name, namespace, given)
+    namespace, name = _parse_plane_name(name, namespace, given)
     from worker.cli.plane import update
 
     update.run(namespace=namespace, name=name, **given)
 
 
-def _edit(name: str, *options: Parameter) -> Callable[[Callable[..., None]], click.Command]:
+def _edit_command(name: str, *options: Parameter) -> Callable[[Callable[..., None]], click.Command]:
     params = [
         Argument(["name"], metavar="PLANE"),
         Argument(["entries"], type=arguments.assignment, nargs=-1, metavar=f"[{_ENTRY}]..."),
@@ -141,13 +141,13 @@ def _edit(name: str, *options: Parameter) -> Callable[[Callable[..., None]], cli
     return plane.command(name, params=params)
 
 
-@_edit(
+@_edit_command(
     "assign",
-    _group(
+    _group_option(
         "A Keystone group to which the namespaces may grant roles. DOMAIN defaults to the ControlPlane's domain."
         " Repeatable."
     ),
-    _project("An existing project that the namespaces may use, in addition to their current ones. Repeatable."),
+    _project_option("An existing project that the namespaces may use, in addition to their current ones. Repeatable."),
     _PROJECT_DOMAIN,
     Option(
         ["--project-id"],
@@ -184,16 +184,16 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
     given["entries"] = _with_projects(
         given["entries"], given.pop("projects"), given.pop("project_domain"), given.pop("project_id")
     )
-    namespace, name = _place(name, namespace, given)
+    namespace, name = _parse_plane_name(name, namespace, given)
     from worker.cli.plane import assign
 
     assign.run(assign.assign, namespace=namespace, name=name, **given)
 
 
-@_edit(
+@_edit_command(
     "unassign",
-    _group("A group to remove. The namespaces stay assigned. Repeatable."),
-    _project("An existing project to remove. The namespaces stay assigned. Repeatable."),
+    _group_option("A group to remove. The namespaces stay assigned. Repeatable."),
+    _project_option("An existing project to remove. The namespaces stay assigned. Repeatable."),
     _PROJECT_DOMAIN,
     Option(
         ["--withdraw-services"],
@@ -216,7 +216,7 @@ def _unassign(name: str, namespace: str | None, **given: Any) -> None:
         raise click.UsageError(f"Specify the ControlPlane, followed by {_ENTRY} or --withdraw-services NAMESPACE.")
     given["entries"] = _with_groups(given["entries"], given.pop("groups"))
     given["entries"] = _with_projects(given["entries"], given.pop("projects"), given.pop("project_domain"))
-    namespace, name = _place(name, namespace, given)
+    namespace, name = _parse_plane_name(name, namespace, given)
     from worker.cli.plane import assign
 
     assign.run(assign.unassign, namespace=namespace, name=name, **given)
@@ -241,7 +241,7 @@ def _with_projects(
     return [entry._replace(projects=projects) for entry in entries]
 
 
-def _place(text: str, namespace_flag: str | None, given: dict[str, Any]) -> tuple[str, str]:
+def _parse_plane_name(text: str, namespace_flag: str | None, given: dict[str, Any]) -> tuple[str, str]:
     """Returns the namespace and the name for `[NAMESPACE/]NAME`, or for `controlplane/NAME` as kubectl prints it."""
     namespace, _, name = text.rpartition("/")
     if namespace.lower() in ("controlplane", "controlplane.c5c3.io") and namespace != namespace_flag:

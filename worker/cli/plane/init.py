@@ -68,15 +68,15 @@ def manifests(
         roles.warn_of_unknown(session, cloud.auth_url, checked_roles)
         in_ldap = login.seems_to_be_in_ldap(session, cloud, admin)
         can_lapse = login.can_become_inactive(session, cloud, admin.user_id)
-    ca = _authority(cloud, admin, whole=whole_cacert)
+    ca = _select_ca_bundle(cloud, admin, whole=whole_cacert)
     live = _live_plane(namespace, name, kubeconfig, context, required=keep_assigned)
 
     complain(_summary(cloud, admin, ca))
     _warn_about_login(cloud, admin, in_ldap=in_ldap, chose_interface=interface is not None)
     if can_lapse:
         complain(f"warning: {login.INACTIVITY}; {login.exemption(cloud, admin.user_id)}")
-    consents = _consents(live, assign, allow_services, keep=keep_assigned)
-    secret, plane = _objects(name, namespace, cloud, admin, ca.pem)
+    consents = _build_assignments(live, assign, allow_services, keep=keep_assigned)
+    secret, plane = _secret_and_plane(name, namespace, cloud, admin, ca.pem)
     # Omit empty lists, so that `plane assign` can manage them while a GitOps tool applies the rest of the manifest.
     if consents.services:
         plane["spec"]["korc"]["serviceRegistrations"] = {"allowedNamespaces": consents.services}
@@ -87,7 +87,7 @@ def manifests(
     return printing.as_yaml([plane] if without_secret else [secret, plane])
 
 
-def _authority(cloud: AdminCloud, admin: AdminIdentity, *, whole: bool) -> CaBundle:
+def _select_ca_bundle(cloud: AdminCloud, admin: AdminIdentity, *, whole: bool) -> CaBundle:
     if not cloud.auth_url.startswith("https:"):
         return CaBundle("", "none (no TLS)")
     public = CaBundle("", "none (assumed: K-ORC and the tenants trust public CAs)")
@@ -158,7 +158,7 @@ def _live_plane(
         raise CommandError(f"the live ControlPlane cannot be read: {error}") from None
 
 
-def _consents(
+def _build_assignments(
     live: Object | None, assign: Sequence[Assignment], allow_services: Sequence[str], *, keep: bool
 ) -> AssignmentEditor:
     before = AssignmentEditor.of(live or {})
@@ -170,7 +170,7 @@ def _consents(
             complain(prefixes.access_warning(change.namespace, change.cluster))
     for description in consents.left_under_prefix(before.assignments):
         complain(f"warning: applying this removes an entry, but {description}")
-    if removed := sorted(_places(before) - _places(consents)):
+    if removed := sorted(_assignment_labels(before) - _assignment_labels(consents)):
         complain(
             f"warning: applying this can freeze the orders of {some(removed, _NAMED)}, which the live ControlPlane"
             " allows. Add --keep-assigned to keep these assignments"
@@ -180,7 +180,7 @@ def _consents(
     return consents
 
 
-def _places(consents: AssignmentEditor) -> set[str]:
+def _assignment_labels(consents: AssignmentEditor) -> set[str]:
     """Returns a label for each consent, such as `shop`, `shop@edge (groups)` or `shop (services)`.
 
     Comparing the labels of two planes shows which consents one of them lacks.
@@ -197,7 +197,9 @@ def _places(consents: AssignmentEditor) -> set[str]:
     return places
 
 
-def _objects(name: str, namespace: str, cloud: AdminCloud, admin: AdminIdentity, ca: str) -> tuple[Object, Object]:
+def _secret_and_plane(
+    name: str, namespace: str, cloud: AdminCloud, admin: AdminIdentity, ca: str
+) -> tuple[Object, Object]:
     """Returns the Secret with the admin's login, and the ControlPlane without its lists of namespaces."""
     defaults = ControlPlane(metadata=Meta(name=name, namespace=namespace))
     fields: dict[str, Any] = {

@@ -27,9 +27,9 @@ def refuse_reserved(plane: ControlPlane, projects: Iterable[ProjectName]) -> Non
 def find(lists: KeystoneLister, wanted: ProjectName) -> ProjectName:
     """Returns the project with its id. Raises UnknownProject, or KeystoneRequestError if a request fails."""
     domains = lists.all("/domains", name=wanted.domain)
-    domain = _named(domains, wanted.domain, f"Keystone has no domain {wanted.domain!r}")
+    domain = _row_with_name(domains, wanted.domain, f"Keystone has no domain {wanted.domain!r}")
     projects = lists.all("/projects", name=wanted.name, domain_id=domain["id"])
-    project = _named(
+    project = _row_with_name(
         projects, wanted.name, f"Keystone has no project {wanted}", "Use --project-domain to search another domain"
     )
     if wanted.id and wanted.id != project["id"]:
@@ -44,7 +44,7 @@ def find(lists: KeystoneLister, wanted: ProjectName) -> ProjectName:
     return wanted._replace(id=project["id"])
 
 
-def _named(rows: list[Row], name: str, missing: str, hint: str = "") -> Row:
+def _row_with_name(rows: list[Row], name: str, missing: str, hint: str = "") -> Row:
     """Returns the row with exactly this name. Keystone's search also returns a name with another case or accents."""
     for row in rows:
         if row["name"] == name:

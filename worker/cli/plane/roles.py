@@ -33,16 +33,16 @@ def refuse_privileged(roles: Iterable[str]) -> None:
 
 def refuse_unknown(session: Session, auth_url: str, roles: Sequence[str]) -> None:
     """Raises UnknownRole unless Keystone has each role in this spelling."""
-    if problem := _lacking(session, auth_url, roles):
+    if problem := _describe_missing_roles(session, auth_url, roles):
         raise UnknownRole(f"{problem} {_OVERRIDE}")
 
 
 def warn_of_unknown(session: Session, auth_url: str, roles: Sequence[str]) -> None:
-    if problem := _lacking(session, auth_url, roles):
+    if problem := _describe_missing_roles(session, auth_url, roles):
         complain(f"warning: {problem} Orders for a missing role wait until it exists")
 
 
-def _lacking(session: Session, auth_url: str, roles: Sequence[str]) -> str:
+def _describe_missing_roles(session: Session, auth_url: str, roles: Sequence[str]) -> str:
     """Describes the roles that Keystone lacks. Empty if it has all, or, after a warning, if it does not list roles."""
 
     def listed(**query: str) -> list[str]:

@@ -1,7 +1,7 @@
 """`plane update`: changes the admin credential, the URL or the CA of a live ControlPlane, and nothing else.
 
 These values are spread over the ControlPlane's spec and its Secrets, and have to agree. The command collects them in an
-`_Update`, and writes those that differ. The operator probes the result before K-ORC or a tenant receives it.
+`_PlaneUpdate`, and writes those that differ. The operator probes the result before K-ORC or a tenant receives it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from workflows.reconcile.naming import keystone_name_key
 
 
 @dataclass
-class _Update:
+class _PlaneUpdate:
     """The values to write.
 
     external, admin  fields of `spec.services.keystone.external` and of `spec.korc.adminCredential`
@@ -55,25 +55,25 @@ def run(
     context: str | None,
 ) -> None:
     """Runs the command, and prints one line for each changed object. Raises CommandError."""
-    reach = CliClients(None, checked_settings(), kubeconfig, context)
+    clients = CliClients(None, checked_settings(), kubeconfig, context)
 
     async def work() -> list[str]:
-        management = (await reach.clusters()).management
+        management = (await clients.clusters()).management
         raw = await live.read(management, namespace, name)
         plane = ControlPlane.model_validate(raw)
         await _check_updatable(management, plane)
-        update = _Update()
+        update = _PlaneUpdate()
         if auth_url is not None:
             update.external["authURL"] = config.versioned(auth_url, "--auth-url is not a URL")
         if new_credential:
             await _set_credential(update, management, plane, os_cloud)
         elif auth_url is not None and has_whole_file(plane):
-            await _set_documents_url(update, management, plane)
+            await _set_clouds_yaml_url(update, management, plane)
         if cacert is not None:
             _set_ca(update, plane, cacert)
         return await _write(management, raw, update, dry_run=dry_run)
 
-    changes = run_connected(reach, work)
+    changes = run_connected(clients, work)
     for change in changes:
         print(plain(change) + (" (dry run)" if dry_run else ""), flush=True)
     if not changes:
@@ -98,7 +98,7 @@ async def _check_updatable(management: Cluster, plane: ControlPlane) -> None:
         )
 
 
-async def _set_credential(update: _Update, management: Cluster, plane: ControlPlane, os_cloud: str | None) -> None:
+async def _set_credential(update: _PlaneUpdate, management: Cluster, plane: ControlPlane, os_cloud: str | None) -> None:
     """Logs in with the caller's credential, and stores it with the ControlPlane's own URL, region and interface."""
     cloud = replace(config.load(os_cloud, plane.endpoint_type), region=plane.region)
     session, token = await asyncio.to_thread(login.connect, cloud)
@@ -144,21 +144,21 @@ async def _set_credential(update: _Update, management: Cluster, plane: ControlPl
         )
 
 
-async def _keep_ca(update: _Update, management: Cluster, plane: ControlPlane) -> None:
+async def _keep_ca(update: _PlaneUpdate, management: Cluster, plane: ControlPlane) -> None:
     """Names the CA that is stored beside a `clouds.yaml`, because it is not read beside a password."""
     secret, _ = password_ref(plane)
     _, bundle = plane.keystone_bundle
-    if has_whole_file(plane) and not bundle.name and await _stored(management, plane, clouds.CACERT):
+    if has_whole_file(plane) and not bundle.name and await _read_secret_value(management, plane, clouds.CACERT):
         update.external["caBundleSecretRef"] = {"name": secret, "key": clouds.CACERT}
 
 
-async def _set_documents_url(update: _Update, management: Cluster, plane: ControlPlane) -> None:
+async def _set_clouds_yaml_url(update: _PlaneUpdate, management: Cluster, plane: ControlPlane) -> None:
     secret, key = password_ref(plane)
-    text = await _stored(management, plane, key)
+    text = await _read_secret_value(management, plane, key)
     update.store(secret, key, credential.with_auth_url(text, plane.cloud_name, update.external["authURL"]))
 
 
-def _set_ca(update: _Update, plane: ControlPlane, path: str) -> None:
+def _set_ca(update: _PlaneUpdate, plane: ControlPlane, path: str) -> None:
     ca_bundle.check(path)
     pem = ca_bundle.whole(path, "--cacert").pem
     _, bundle = plane.keystone_bundle
@@ -170,19 +170,19 @@ def _set_ca(update: _Update, plane: ControlPlane, path: str) -> None:
         update.external["caBundleSecretRef"] = {"name": secret, "key": clouds.CACERT}
 
 
-async def _stored(management: Cluster, plane: ControlPlane, key: str) -> str:
+async def _read_secret_value(management: Cluster, plane: ControlPlane, key: str) -> str:
     """Returns a value of the Secret with the admin credential, or "" if it is missing."""
     name, _ = password_ref(plane)
     secret = await management.get(SECRET, plane.namespace, name) or {}
     return b64decode((secret.get("data") or {}).get(key, "")).decode()
 
 
-async def _write(management: Cluster, plane: Object, update: _Update, *, dry_run: bool) -> list[str]:
+async def _write(management: Cluster, plane: Object, update: _PlaneUpdate, *, dry_run: bool) -> list[str]:
     """Writes the values that differ, Secrets first. Returns a description of each changed object."""
     namespace, name = plane["metadata"]["namespace"], plane["metadata"]["name"]
     spec = plane["spec"]
-    external = _differing(update.external, spec["services"]["keystone"].get("external"))
-    admin = _differing(update.admin, (spec.get("korc") or {}).get("adminCredential"))
+    external = _changed_values(update.external, spec["services"]["keystone"].get("external"))
+    admin = _changed_values(update.admin, (spec.get("korc") or {}).get("adminCredential"))
     patch: Object = {}
     if external:
         patch["services"] = {"keystone": {"external": external}}
@@ -213,7 +213,7 @@ async def _write_secret(
         if not dry_run:
             await management.create(SECRET, {"metadata": {"name": name, "namespace": namespace}, "data": encoded})
         return list(encoded)
-    changed = _differing(encoded, secret.get("data"))
+    changed = _changed_values(encoded, secret.get("data"))
     if changed:
         body = {"metadata": {"uid": secret["metadata"]["uid"]}, "data": changed}
         await management.patch(SECRET, namespace, name, body, dry_run=dry_run)
@@ -221,7 +221,7 @@ async def _write_secret(
     return list(changed)
 
 
-def _differing(wanted: Object, current: Object | None) -> Object:
+def _changed_values(wanted: Object, current: Object | None) -> Object:
     return {key: value for key, value in wanted.items() if (current or {}).get(key) != value}
 
 

@@ -33,9 +33,9 @@ _KEPT_PASSWORDS = (
 )
 
 
-async def run(reach: CliClients, *, dry_run: bool, keep_passwords: bool, output: str) -> int:
-    cluster = (await reach.clusters()).management
-    await _check_stopped(cluster, reach.settings.operator_namespace, dry_run=dry_run)
+async def run(clients: CliClients, *, dry_run: bool, keep_passwords: bool, output: str) -> int:
+    cluster = (await clients.clusters()).management
+    await _check_stopped(cluster, clients.settings.operator_namespace, dry_run=dry_run)
     inventory = await RestoredObjects.read(cluster)
     if not inventory.children and not (await cluster.list(CONTROL_PLANE, metadata_only=True))["items"]:
         raise CommandError(
@@ -46,7 +46,7 @@ async def run(reach: CliClients, *, dry_run: bool, keep_passwords: bool, output:
 
     result = await prepare(cluster, inventory, dry_run=dry_run, keep_passwords=keep_passwords)
     if not dry_run:
-        await installation.delete_checkpoints(cluster, reach.settings.operator_namespace)
+        await installation.delete_checkpoints(cluster, clients.settings.operator_namespace)
     if output in show.DATA:
         show.data(result, output)
     else:

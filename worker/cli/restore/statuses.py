@@ -33,13 +33,13 @@ def restoring(child: Child, inventory: RestoredObjects) -> Object | None:
     if not _is_in_use(child):
         return None
     if child.kind == kinds.KORC_ROLE_ASSIGNMENT:
-        status = _of_assignment(child, inventory)
+        status = _assignment_status(child, inventory)
     elif not inventory.id_of(child):
         return None
     elif _is_updated(child) and not ids.has_interim_name(child):
-        status = _of_managed(child, inventory)
+        status = _managed_status(child, inventory)
     elif child.kind in _GRANTED and korc.import_filter(child):
-        status = _of_import(child, inventory)
+        status = _import_status(child, inventory)
     else:
         return None
     return {"status": status} if status else None
@@ -74,7 +74,7 @@ def _is_updated(child: Child) -> bool:
     return child.kind in adoption.UPDATED and adoption.is_managed(child)
 
 
-def _of_assignment(assignment: Child, inventory: RestoredObjects) -> Object | None:
+def _assignment_status(assignment: Child, inventory: RestoredObjects) -> Object | None:
     grant = inventory.grant_of(assignment)
     if grant is None or (korc.idle(assignment) and grant == ids.reported_grant(assignment)):
         return None
@@ -83,28 +83,30 @@ def _of_assignment(assignment: Child, inventory: RestoredObjects) -> Object | No
     return {"resource": resource, "conditions": _conditions(assignment)}
 
 
-def _of_import(child: Child, inventory: RestoredObjects) -> Object | None:
+def _import_status(child: Child, inventory: RestoredObjects) -> Object | None:
     if korc.idle(child) or not _had_succeeded(child):
         return None
     resource = child.status.resource or {"name": korc.import_filter(child).get("name")}
     return {"id": inventory.id_of(child), "resource": resource, "conditions": _conditions(child)}
 
 
-def _of_managed(child: Child, inventory: RestoredObjects) -> Object | None:
+def _managed_status(child: Child, inventory: RestoredObjects) -> Object | None:
     id_ = inventory.id_of(child)
-    declared = _as_declared(child, inventory)
+    declared = _declared_fields(child, inventory)
     is_skipped = korc.idle(child) and child.status.id == id_
     if adoption.declares_disabled(child) and disabling.recorded(child) is not None:
-        return None if is_skipped and korc.terminal_error(child) == _LOCKED_OUT else _for_lockout(child, id_, declared)
+        return (
+            None if is_skipped and korc.terminal_error(child) == _LOCKED_OUT else _lockout_status(child, id_, declared)
+        )
     if is_skipped and child.metadata.generation > 1:
         # Keep the status, because K-ORC wrote it in this cluster, so it does not come from the backup.
         return None
     if _has_unsent_disable(child):
-        return _for_korc_to_disable(child, id_)
+        return _pending_disable_status(child, id_)
     if not child.status.conditions:
         return {"id": id_, "resource": declared, "conditions": _conditions(child)}
 
-    if _had_succeeded(child) and _reports(child, declared):
+    if _had_succeeded(child) and _status_matches(child, declared):
         return None if is_skipped else {"id": id_, "conditions": _conditions(child)}
     if is_skipped and korc.terminal_error(child) is not None:
         return None
@@ -112,7 +114,7 @@ def _of_managed(child: Child, inventory: RestoredObjects) -> Object | None:
     return {"id": id_, "conditions": _conditions(child, korc.INVALID_CONFIGURATION, _INTERRUPTED)}
 
 
-def _for_lockout(child: Child, id_: str, declared: Object) -> Object:
+def _lockout_status(child: Child, id_: str, declared: Object) -> Object:
     """Returns a latched status, so that the lockout reads Keystone before K-ORC sends anything.
 
     The resource may be gone, and its name may belong to another by now.
@@ -126,7 +128,7 @@ def _has_unsent_disable(child: Child) -> bool:
     return adoption.declares_disabled(child) and child.status.resource.get("enabled") is True
 
 
-def _for_korc_to_disable(child: Child, id_: str) -> Object | None:
+def _pending_disable_status(child: Child, id_: str) -> Object | None:
     """Returns a status without conditions. After a latch, the order would take the resource for enabled by hand."""
     resource: Object = {}
     password = korc.declared_resource(child).get("passwordRef")
@@ -137,7 +139,7 @@ def _for_korc_to_disable(child: Child, id_: str) -> Object | None:
     return {"id": id_, "resource": resource, "conditions": None}
 
 
-def _as_declared(child: Child, inventory: RestoredObjects) -> Object:
+def _declared_fields(child: Child, inventory: RestoredObjects) -> Object:
     """Returns the `status.resource` of a child whose resource matches its spec."""
     declared = korc.declared_resource(child)
     resource = {field: declared[field] for field in _REPORTED_FIELDS if declared.get(field)}
@@ -150,7 +152,7 @@ def _as_declared(child: Child, inventory: RestoredObjects) -> Object:
     return resource
 
 
-def _reports(child: Child, declared: Object) -> bool:
+def _status_matches(child: Child, declared: Object) -> bool:
     """True if the child's status has these values. Tags are left out, because an order only copies them."""
     return includes(child.status.resource, {field: value for field, value in declared.items() if field != "tags"})
 

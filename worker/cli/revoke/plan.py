@@ -46,7 +46,9 @@ class RevokePlan:
     @property
     def applies(self) -> bool:
         """True if the tenant's namespace has or had access from these planes, not counting prefixes."""
-        return bool(self.recorded or self.orders) or any(_consents(plane, self.request) for plane in self.planes)
+        return bool(self.recorded or self.orders) or any(
+            _allows_namespace(plane, self.request) for plane in self.planes
+        )
 
     @property
     def prefixes(self) -> list[str]:
@@ -118,7 +120,7 @@ async def plans(
         all_plans.append(RevokePlan(request, before, beside, orders, projects))
     applying = [plan for plan in all_plans if plan.applies or plan.prefixes]
     if not applying:
-        raise CommandError(_unknown(namespace, cluster, planes, lockouts))
+        raise CommandError(_unknown_namespace_message(namespace, cluster, planes, lockouts))
     # If only a prefix matches, check that the namespace exists. Otherwise, revoking a mistyped name would report
     # success while the tenant keeps its access.
     if not any(plan.applies for plan in applying):
@@ -152,12 +154,14 @@ def _assigned_clusters(plane: ControlPlane, namespace: str) -> set[str]:
     return {entry.target_cluster_ref.name for entry in plane.spec.namespace_assignments if entry.namespace in names}
 
 
-def _consents(plane: ControlPlane, lockout: Lockout) -> bool:
+def _allows_namespace(plane: ControlPlane, lockout: Lockout) -> bool:
     may_register = not lockout.cluster and plane.registers(lockout.namespace)
     return may_register or plane.entry_named(lockout.namespace, lockout.cluster) is not None
 
 
-def _unknown(namespace: str, cluster: str, planes: Sequence[ControlPlane], lockouts: Sequence[Lockout]) -> str:
+def _unknown_namespace_message(
+    namespace: str, cluster: str, planes: Sequence[ControlPlane], lockouts: Sequence[Lockout]
+) -> str:
     """Returns the error for a namespace without access, with a hint at the typing error."""
     known = {entry.place for plane in planes for entry in plane.spec.namespace_assignments}
     known.update((lockout.namespace, lockout.cluster) for lockout in lockouts)

@@ -86,7 +86,7 @@ class RevokeResult(Model):
 
 
 @dataclass(frozen=True)
-class _Request:
+class _LockoutRequest:
     """A plan's request, as it was read last. `failure` is why the command has stopped following it."""
 
     plan: RevokePlan
@@ -99,7 +99,7 @@ class _Request:
 
 
 async def run(
-    reach: CliClients,
+    clients: CliClients,
     *,
     namespace: str,
     cluster: str,
@@ -110,23 +110,23 @@ async def run(
     timeout: float,
     output: str,
 ) -> int:
-    clusters = await reach.clusters()
+    clusters = await clients.clusters()
     management = clusters.management
     planned = await plans(
-        clusters, reach.registry, namespace, cluster, plane or "", undo=undo, disable_projects=disable_projects
+        clusters, clients.registry, namespace, cluster, plane or "", undo=undo, disable_projects=disable_projects
     )
     others = elsewhere(planned)
     # For --undo, skip the ControlPlanes on which access was never revoked.
     if undo:
         planned = [plan for plan in planned if plan.recorded]
     if planned:
-        for line in _preview(reach.registry, planned, others):
+        for line in _preview(clients.registry, planned, others):
             complain(line)
         if not yes:
             _confirm()
 
-    requests = [await _request(management, plan) for plan in planned]
-    requests = await _followed(management, requests, timeout)
+    requests = [await _request_lockout(management, plan) for plan in planned]
+    requests = await _wait_for_lockouts(management, requests, timeout)
     outcomes = tuple(map(_outcome, requests))
     result = RevokeResult(
         namespace=namespace,
@@ -134,12 +134,12 @@ async def run(
         undo=undo,
         complete=all(map(_is_complete, outcomes)),
         lockouts=outcomes,
-        stays=() if undo else _stays(planned),
+        stays=() if undo else _describe_remaining_access(planned),
     )
     if output in show.DATA:
         show.data(result, output)
     else:
-        options = (*(("--plane", plane) if plane else ()), *reach.settings.cluster_options)
+        options = (*(("--plane", plane) if plane else ()), *clients.settings.cluster_options)
         _show(result, requests, place(namespace, cluster), options)
     return 0 if result.complete else 1
 
@@ -176,15 +176,15 @@ def _confirm() -> None:
         raise CommandError("nothing was changed")
 
 
-async def _request(management: Cluster, plan: RevokePlan) -> _Request:
+async def _request_lockout(management: Cluster, plan: RevokePlan) -> _LockoutRequest:
     try:
-        lockout = await _write(management, plan)
+        lockout = await _write_lease(management, plan)
     except ClusterError as error:
-        return _Request(plan, plan.request, f"the request could not be recorded: {error}")
-    return _Request(plan, lockout, "" if plan.planes else _NO_PLANE)
+        return _LockoutRequest(plan, plan.request, f"the request could not be recorded: {error}")
+    return _LockoutRequest(plan, lockout, "" if plan.planes else _NO_PLANE)
 
 
-async def _write(management: Cluster, plan: RevokePlan) -> Lockout:
+async def _write_lease(management: Cluster, plan: RevokePlan) -> Lockout:
     """Writes the request as a Lease, and returns the lockout to follow."""
     request = plan.request
     recorded = plan.recorded
@@ -207,7 +207,9 @@ async def _write(management: Cluster, plan: RevokePlan) -> Lockout:
     return request
 
 
-async def _followed(management: Cluster, requests: list[_Request], timeout: float) -> list[_Request]:
+async def _wait_for_lockouts(
+    management: Cluster, requests: list[_LockoutRequest], timeout: float
+) -> list[_LockoutRequest]:
     """Polls the lockouts until the worker has finished all, or until the timeout. Returns their last state."""
     began = time.monotonic()
     warned = False
@@ -221,7 +223,7 @@ async def _followed(management: Cluster, requests: list[_Request], timeout: floa
     return requests
 
 
-async def _reread(management: Cluster, request: _Request) -> _Request:
+async def _reread(management: Cluster, request: _LockoutRequest) -> _LockoutRequest:
     lockout = request.lockout
     try:
         lease = await management.get(LEASE, lockout.plane_namespace, lockout.name)
@@ -246,7 +248,7 @@ def _is_complete(outcome: LockoutOutcome) -> bool:
     return all(access.done for access in outcome.accesses)
 
 
-def _outcome(request: _Request) -> LockoutOutcome:
+def _outcome(request: _LockoutRequest) -> LockoutOutcome:
     lockout = request.lockout
     report = lockout.report
     outcome = LockoutOutcome(
@@ -258,12 +260,12 @@ def _outcome(request: _Request) -> LockoutOutcome:
     # Ignore the worker's last report after a failure, because it may be out of date.
     if report is None or request.failure:
         return outcome
-    accesses = (*report.accesses, *_overlooked(request.plan.projects, lockout))
+    accesses = (*report.accesses, *_unreported_projects(request.plan.projects, lockout))
     reported = {"answered": True, "accesses": accesses, "omitted": report.omitted, "trouble": report.trouble}
     return outcome.model_copy(update=reported)
 
 
-def _overlooked(projects: Sequence[Project], lockout: Lockout) -> list[AccessEntry]:
+def _unreported_projects(projects: Sequence[Project], lockout: Lockout) -> list[AccessEntry]:
     """Returns an entry for each project that was to be disabled, and that the finished lockout has not reported."""
     if lockout.report is None or not lockout.settled or lockout.report.omitted:
         return []
@@ -281,7 +283,7 @@ def _overlooked(projects: Sequence[Project], lockout: Lockout) -> list[AccessEnt
     ]
 
 
-def _stays(planned: Sequence[RevokePlan]) -> tuple[str, ...]:
+def _describe_remaining_access(planned: Sequence[RevokePlan]) -> tuple[str, ...]:
     """Returns a sentence for each sort of access that the lockout does not end."""
     disables_projects = all(plan.request.disable_projects for plan in planned)
     projects = [project for plan in planned for project in plan.projects]
@@ -299,7 +301,7 @@ def _stays(planned: Sequence[RevokePlan]) -> tuple[str, ...]:
     return (*other_namespaces, *enabled, other_roles, _SHARED_ROLES, *events, _TOKENS, _DELETIONS)
 
 
-def _show(result: RevokeResult, requests: Sequence[_Request], tenant: str, undo_options: Sequence[str]) -> None:
+def _show(result: RevokeResult, requests: Sequence[_LockoutRequest], tenant: str, undo_options: Sequence[str]) -> None:
     if not requests:
         print(
             f"{tenant} is not revoked. If the Lease that recorded a revocation was deleted manually, revoke"
@@ -341,7 +343,7 @@ def _state(access: AccessEntry, *, undo: bool) -> str:
     return "revoked" if access.done else "not revoked"
 
 
-def _conclusion(result: RevokeResult, requests: Sequence[_Request], tenant: str) -> str:
+def _conclusion(result: RevokeResult, requests: Sequence[_LockoutRequest], tenant: str) -> str:
     if any(request.is_open for request in requests):
         return "Timed out. The operation continues in the background. Run the command again to wait for it."
     if failed := [request.lockout.plane_namespace for request in requests if request.failure]:

@@ -32,7 +32,7 @@ class TeamLogin:
     async def token(self) -> AccessInfoV3:
         """Logs in.
 
-        Raises `login.Refused` if Keystone refuses the credential, and CommandError for any other failure.
+        Raises `login.LoginRejected` if Keystone rejects the credential, and CommandError for any other failure.
         """
         with stored_credential.cloud_in(self.data, self.cloud_name) as delivered:
             cloud = replace(delivered, auth_url=self.auth_url or delivered.auth_url)

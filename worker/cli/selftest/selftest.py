@@ -42,11 +42,11 @@ class SelfTestReport(Model):
     left: tuple[str, ...]
 
 
-class _Test:
+class _SelfTestSteps:
     """The steps. Each returns the fact that it has shown, or raises an error."""
 
-    def __init__(self, reach: CliClients, team: Team, roles: Sequence[str], auth_url: str, seconds: float) -> None:
-        self._reach = reach
+    def __init__(self, clients: CliClients, team: Team, roles: Sequence[str], auth_url: str, seconds: float) -> None:
+        self._clients = clients
         self._team = team
         self._roles = roles
         self._auth_url = auth_url
@@ -58,7 +58,7 @@ class _Test:
         return f"the {len(self._team.uids)} orders of {self._team.name} are Ready"
 
     async def log_in(self) -> str:
-        data = await credentials.delivered(self._reach, self._team.credential)
+        data = await credentials.delivered(self._clients, self._team.credential)
         login = TeamLogin(data, self._team.name, self._auth_url)
         token = await login.token()
         if token.project_name != self._team.name:
@@ -70,7 +70,7 @@ class _Test:
         return f"Keystone accepts the delivered credential, with roles: {', '.join(self._roles)}"
 
     async def rotate(self) -> str:
-        result = await rotate.rotate(self._reach, self._team.credential, self._seconds, now=True)
+        result = await rotate.rotate(self._clients, self._team.credential, self._seconds, now=True)
         if isinstance(result, rotate.RotationResult) and not result.rotated.delivered:
             raise CommandError(f"{result.order} has no new credential: {result.rotated.waits_on}")
         await self.log_in()
@@ -86,7 +86,7 @@ class _Test:
         return "Keystone rejects the credential of the deleted order"
 
 
-class _Report:
+class _StepRunner:
     """Runs steps and collects their results. With `prints`, each result is printed at once."""
 
     def __init__(self, *, prints: bool) -> None:
@@ -139,7 +139,7 @@ def _print(step: StepResult) -> None:
 
 
 async def run(
-    reach: CliClients,
+    clients: CliClients,
     *,
     namespace: str,
     plane: tuple[str, str],
@@ -152,9 +152,9 @@ async def run(
         address = config.versioned(auth_url) if auth_url is not None else ""
     except CommandError:
         raise CommandError("--auth-url must be a URL such as https://keystone.example.com:5000/v3", 2) from None
-    team = Team(reach, (await reach.clusters()).management, namespace, plane, roles)
-    test = _Test(reach, team, roles, address, timeout)
-    report = _Report(prints=output not in show.DATA)
+    team = Team(clients, (await clients.clusters()).management, namespace, plane, roles)
+    test = _SelfTestSteps(clients, team, roles, address, timeout)
+    report = _StepRunner(prints=output not in show.DATA)
     try:
         await report.run("order", test.order)
         await report.run("login", test.log_in)
@@ -171,9 +171,9 @@ async def run(
     if output in show.DATA:
         show.data(SelfTestReport(passed=passed, team=team.name, steps=tuple(report.steps), left=left), output)
     if left:
-        kinds = ",".join(dict.fromkeys(reach.kinds[ref.kind].plural for ref in team.uids))
+        kinds = ",".join(dict.fromkeys(clients.kinds[ref.kind].plural for ref in team.uids))
         complain(f"these orders may still exist: {', '.join(left)}")
-        kubectl = shlex.join(["kubectl", *reach.settings.cluster_options])
+        kubectl = shlex.join(["kubectl", *clients.settings.cluster_options])
         complain(f"to finish deleting them: {kubectl} -n {namespace} delete {kinds} -l {LABEL}={team.name}")
     if report.is_interrupted:
         return _INTERRUPTED

@@ -43,7 +43,7 @@ class Team:
     """
 
     def __init__(
-        self, reach: CliClients, cluster: Cluster, namespace: str, plane: tuple[str, str], roles: Sequence[str]
+        self, clients: CliClients, cluster: Cluster, namespace: str, plane: tuple[str, str], roles: Sequence[str]
     ) -> None:
         self.name = f"selftest-{secrets.token_hex(4)}"
         self.credential = OrderRef(
@@ -51,7 +51,7 @@ class Team:
         )
         self.uids: dict[OrderRef, str] = {}
         self._manifests = orders_of(self.name, namespace, plane, {"deletionPolicy": "Delete"}, roles)
-        self._kinds = reach.kinds
+        self._kinds = clients.kinds
         self._cluster = cluster
         self._creation: asyncio.Task[None] | None = None
 
@@ -62,7 +62,7 @@ class Team:
             # response.
             self._creation = asyncio.create_task(self._create(manifest))
             await asyncio.shield(self._creation)
-        async with _waiting("Ready", seconds) as wait:
+        async with _timeout_with_progress("Ready", seconds) as wait:
             while True:
                 async with wait.attempt():
                     existing = await self._read_all()
@@ -78,7 +78,7 @@ class Team:
 
     async def delete(self, seconds: float) -> None:
         """Deletes the orders and waits until all are gone. Raises CommandError or ClusterError."""
-        async with _waiting("deleted", seconds) as wait:
+        async with _timeout_with_progress("deleted", seconds) as wait:
             if self._creation is not None:
                 await asyncio.gather(self._creation, return_exceptions=True)
             while self.uids:
@@ -134,7 +134,7 @@ class Team:
         return (metadata.get("labels") or {}).get(LABEL) == self.name
 
 
-class _Wait:
+class _WaitProgress:
     """The current obstacle of a wait. Once the wait is long, each new obstacle is printed on stderr."""
 
     def __init__(self) -> None:
@@ -164,9 +164,9 @@ class _Wait:
 
 
 @asynccontextmanager
-async def _waiting(goal: str, seconds: float) -> AsyncIterator[_Wait]:
+async def _timeout_with_progress(goal: str, seconds: float) -> AsyncIterator[_WaitProgress]:
     """Limits the block to `seconds`, and then raises CommandError with the last obstacle."""
-    wait = _Wait()
+    wait = _WaitProgress()
     try:
         async with asyncio.timeout(seconds):
             yield wait

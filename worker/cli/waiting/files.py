@@ -45,8 +45,8 @@ class ManifestOrder(NamedTuple):
 def orders(known: Sequence[Kind], paths: Sequence[str], *, recursive: bool) -> list[ManifestOrder]:
     """Returns the orders in these files and folders. `-` is the standard input. Raises UsageError."""
     declared = []
-    for source, content in _contents(paths, recursive):
-        for manifest in _objects(source, _documents(source, content)):
+    for source, content in _read_files(paths, recursive):
+        for manifest in _flatten_lists(source, _parse_documents(source, content)):
             if not _is_order(known, source, manifest):
                 continue
             meta = manifest.get("metadata")
@@ -57,7 +57,7 @@ def orders(known: Sequence[Kind], paths: Sequence[str], *, recursive: bool) -> l
                 raise click.UsageError(f"{source} has a {manifest['kind']} whose metadata.namespace is not a string.")
             declared.append(ManifestOrder(manifest["kind"], namespace, meta["name"]))
     if not declared:
-        raise click.UsageError(f"There is no order in {', '.join(map(_title, paths))}.")
+        raise click.UsageError(f"There is no order in {', '.join(map(_source_name, paths))}.")
     return declared
 
 
@@ -95,16 +95,16 @@ def _is_order(known: Sequence[Kind], source: str, manifest: dict[str, Any]) -> b
     return False
 
 
-def _title(path: str) -> str:
+def _source_name(path: str) -> str:
     return "the standard input" if path == "-" else path
 
 
-def _contents(paths: Sequence[str], recursive: bool) -> Iterator[tuple[str, bytes]]:
+def _read_files(paths: Sequence[str], recursive: bool) -> Iterator[tuple[str, bytes]]:
     for given in paths:
         files = [Path(given)]
         try:
             if given == "-":
-                yield _title(given), text_files.read_stream(sys.stdin.buffer, _title(given))
+                yield _source_name(given), text_files.read_stream(sys.stdin.buffer, _source_name(given))
                 continue
             if files[0].is_dir():
                 below = files[0].glob("**/*" if recursive else "*")
@@ -115,7 +115,7 @@ def _contents(paths: Sequence[str], recursive: bool) -> Iterator[tuple[str, byte
             raise click.UsageError(f"{error.filename} cannot be read: {error.strerror}.") from None
 
 
-def _objects(source: str, documents: list[Any]) -> Iterator[dict[str, Any]]:
+def _flatten_lists(source: str, documents: list[Any]) -> Iterator[dict[str, Any]]:
     """Yields the documents, with each List replaced by its items."""
     for document in documents:
         if document is None:
@@ -123,12 +123,12 @@ def _objects(source: str, documents: list[Any]) -> Iterator[dict[str, Any]]:
         if not isinstance(document, dict):
             raise click.UsageError(f"{source} has a document that is not an object. Separate objects with ---.")
         if isinstance(document.get("items"), list):
-            yield from _objects(source, document["items"])
+            yield from _flatten_lists(source, document["items"])
         else:
             yield document
 
 
-def _documents(source: str, content: bytes) -> list[Any]:
+def _parse_documents(source: str, content: bytes) -> list[Any]:
     """Parses a file. Like kubectl, this splits it at each `---` and parses each part alone."""
     text = content.decode(json.detect_encoding(content), errors="replace")
     # Remove byte order marks everywhere, because each of several files joined by `cat` may have one.
@@ -138,7 +138,7 @@ def _documents(source: str, content: bytes) -> list[Any]:
     for part in _SEPARATOR.split(text):
         try:
             documents += _json_values(part.removeprefix("---")) or _yaml_documents(part)
-        except _Joined as error:
+        except _MissingSeparator as error:
             line = first_line + error.line
             raise click.UsageError(f"{source} repeats a key of an object (line {line}). Is a --- missing?") from None
         except (yaml.YAMLError, ValueError, LookupError, AttributeError, RecursionError) as error:
@@ -168,17 +168,17 @@ def _yaml_documents(text: str) -> list[Any]:
     lines = [re.sub(r"(?<=\S)\s*\t", " ", line.rstrip()) for line in text.split("\n")]
     # Drop `%YAML` directives, because they belong to the document after the next `---`, which is parsed separately.
     lines = ["" if line.startswith("%YAML") else line for line in lines]
-    return list(yaml.load_all("\n".join(lines), _Lenient))
+    return list(yaml.load_all("\n".join(lines), _LenientLoader))
 
 
-class _Joined(Exception):
+class _MissingSeparator(Exception):
     """Two objects have no `---` between them, so that a parser would keep only the second."""
 
     def __init__(self, line: int) -> None:
         self.line = line
 
 
-class _Composer(yaml.composer.Composer):
+class _LenientComposer(yaml.composer.Composer):
     """Accepts a repeated anchor, as kubectl does. It also replaces libyaml's composer, which deep nesting crashes."""
 
     def compose_node(self: Any, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
@@ -187,19 +187,19 @@ class _Composer(yaml.composer.Composer):
         return super().compose_node(parent, index)
 
 
-class _Lenient(_Composer, _SafeLoader):
+class _LenientLoader(_LenientComposer, _SafeLoader):
     """Also reads what only kubectl's parser accepts: an unknown tag, `=`, and an invalid date."""
 
     def __init__(self, text: str) -> None:
         _SafeLoader.__init__(self, text)
-        _Composer.__init__(self)
+        _LenientComposer.__init__(self)
 
     def construct_document(self, node: yaml.Node) -> Any:
         if isinstance(node, yaml.MappingNode):
             for name in ("kind", "metadata"):
                 keys = [key for key, _ in node.value if key.value == name]
                 if len(keys) > 1:
-                    raise _Joined(keys[1].start_mark.line)
+                    raise _MissingSeparator(keys[1].start_mark.line)
         return super().construct_document(node)
 
     def construct_untagged(self, node: yaml.Node) -> Any:
@@ -210,5 +210,5 @@ class _Lenient(_Composer, _SafeLoader):
         return node.value
 
 
-_Lenient.add_constructor("tag:yaml.org,2002:timestamp", _Lenient.construct_untagged)
-_Lenient.add_constructor(None, _Lenient.construct_untagged)
+_LenientLoader.add_constructor("tag:yaml.org,2002:timestamp", _LenientLoader.construct_untagged)
+_LenientLoader.add_constructor(None, _LenientLoader.construct_untagged)

@@ -58,7 +58,7 @@ class _AwaitedOrder:
 
 
 async def run(
-    reach: CliClients,
+    clients: CliClients,
     *,
     named: OrderName | Sequence[OrderName] | Selection,
     goal: WaitGoal,
@@ -66,8 +66,8 @@ async def run(
     output: str,
 ) -> int:
     deadline = time.monotonic() + timeout
-    awaited = [await _prepared(reach, ref, goal) for ref in await _refs(reach, named, goal)]
-    await _poll(reach, awaited, deadline)
+    awaited = [await _prepare_wait(clients, ref, goal) for ref in await _resolve_orders(clients, named, goal)]
+    await _poll(clients, awaited, deadline)
     results = tuple(
         WaitResult(order=order.ref.workflow_id, state=order.state) for order in awaited if not order.obstacle
     )
@@ -95,14 +95,14 @@ def _late_orders(awaited: Sequence[_AwaitedOrder], timeout: float, *, brief: boo
     return lines
 
 
-async def _refs(
-    reach: CliClients, named: OrderName | Sequence[OrderName] | Selection, goal: WaitGoal
+async def _resolve_orders(
+    clients: CliClients, named: OrderName | Sequence[OrderName] | Selection, goal: WaitGoal
 ) -> list[OrderRef]:
     if not isinstance(named, Selection):
         names = [named] if isinstance(named, OrderName) else named
         return [OrderRef(**name._asdict()) for name in dict.fromkeys(names)]
-    listed = await selecting.selected(reach, named)
-    selecting.report_unread(listed, named, reach.settings)
+    listed = await selecting.selected(clients, named)
+    selecting.report_unread(listed, named, clients.settings)
     if listed.failed:
         raise CommandError("the orders could not be listed")
     refs = [order.ref for order in listed.orders if selecting.Filter(named).matches(order)]
@@ -112,13 +112,13 @@ async def _refs(
     return refs
 
 
-async def _prepared(reach: CliClients, ref: OrderRef, goal: WaitGoal) -> _AwaitedOrder:
+async def _prepare_wait(clients: CliClients, ref: OrderRef, goal: WaitGoal) -> _AwaitedOrder:
     if goal.condition:
-        goal = goal._replace(condition=_condition_type(reach, ref.kind, goal.condition))
-    return _AwaitedOrder(ref, reach.kinds[ref.kind], await lookup.home(reach, ref), goal)
+        goal = goal._replace(condition=_condition_type(clients, ref.kind, goal.condition))
+    return _AwaitedOrder(ref, clients.kinds[ref.kind], await lookup.home(clients, ref), goal)
 
 
-def _condition_type(reach: CliClients, kind: str, typed: str) -> str:
+def _condition_type(clients: CliClients, kind: str, typed: str) -> str:
     """Returns a condition's type in its proper case, such as `Ready` for `ready`.
 
     Raises CommandError if it is unknown.
@@ -126,13 +126,13 @@ def _condition_type(reach: CliClients, kind: str, typed: str) -> str:
     if typed.lower() == READY.lower():
         # Return early in the usual case, to avoid the slow import of the registry.
         return READY
-    types = {type_.lower(): type_ for type_ in (READY, *reach.registry[kind].condition_types)}
+    types = {type_.lower(): type_ for type_ in (READY, *clients.registry[kind].condition_types)}
     if typed.lower() not in types:
         raise CommandError(f"a {kind} has no condition {typed!r}, only {', '.join(types.values())}", 2)
     return types[typed.lower()]
 
 
-async def _poll(reach: CliClients, awaited: Sequence[_AwaitedOrder], deadline: float) -> None:
+async def _poll(clients: CliClients, awaited: Sequence[_AwaitedOrder], deadline: float) -> None:
     """Reads the orders repeatedly until all have reached their goal, or until the deadline.
 
     It prints each obstacle once, on stderr. The first and the last round read every unfinished order, and the rounds
@@ -148,7 +148,7 @@ async def _poll(reach: CliClients, awaited: Sequence[_AwaitedOrder], deadline: f
                 continue
             if unfinished >= _POLLED and not (is_first or is_last):
                 break
-            order.obstacle = await _read_obstacle(reach, order)
+            order.obstacle = await _read_obstacle(clients, order)
             if not order.obstacle:
                 continue
             unfinished += 1
@@ -163,7 +163,7 @@ async def _poll(reach: CliClients, awaited: Sequence[_AwaitedOrder], deadline: f
         await asyncio.sleep(_POLL_SECONDS)
 
 
-async def _read_obstacle(reach: CliClients, awaited: _AwaitedOrder) -> str:
+async def _read_obstacle(clients: CliClients, awaited: _AwaitedOrder) -> str:
     """Reads the order, records its uid, and returns its obstacle. Raises CommandError if it cannot reach the goal."""
     ref = awaited.ref
     try:
@@ -179,21 +179,21 @@ async def _read_obstacle(reach: CliClients, awaited: _AwaitedOrder) -> str:
             return ""
         if awaited.uid:
             raise CommandError(f"{ref.workflow_id} was deleted")
-        raise await lookup.missing(reach, ref)
+        raise await lookup.missing(clients, ref)
     if awaits_deletion and awaited.uid not in ("", raw["metadata"]["uid"]):
         # The UID has changed, so the awaited order was deleted, and this is a new one with the same name.
         return ""
     awaited.uid = raw["metadata"]["uid"]
-    obstacle = _obstacle(awaited.kind, raw, awaited.goal)
+    obstacle = _why_goal_not_reached(awaited.kind, raw, awaited.goal)
     if not obstacle:
-        _warn_of_rotation(reach, ref, orders.order_of(awaited.kind, "", raw))
+        _warn_of_rotation(clients, ref, orders.order_of(awaited.kind, "", raw))
     return obstacle
 
 
-def _warn_of_rotation(reach: CliClients, ref: OrderRef, order: orders.Order) -> None:
+def _warn_of_rotation(clients: CliClients, ref: OrderRef, order: orders.Order) -> None:
     if not rotations.has_ever_asked(order):
         return
-    kind = reach.registry[ref.kind]
+    kind = clients.registry[ref.kind]
     if rotations.waits_for_rotation(order, kind):
         in_grace = kind.credential is not None and kind.credential(order.spec, order.status).waits
         cause = " for a grace period to end" if in_grace else ""
@@ -201,7 +201,7 @@ def _warn_of_rotation(reach: CliClients, ref: OrderRef, order: orders.Order) -> 
         complain(f"warning: the requested rotation of {name} is still waiting{cause}. See: c5c3-orders explain {name}")
 
 
-def _obstacle(kind: Kind, raw: Object, goal: WaitGoal) -> str:
+def _why_goal_not_reached(kind: Kind, raw: Object, goal: WaitGoal) -> str:
     """Returns why the order has not reached the goal. Empty if it has."""
     order = orders.order_of(kind, "", raw)
     if not goal.condition and not order.deleting:

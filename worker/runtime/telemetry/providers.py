@@ -78,7 +78,7 @@ def start(settings: ConnectionSettings, service: str, programs: Sequence[str] = 
     ProcessCollector(registry=registry)
     build = {"version": version(), "build_id": getattr(settings, "build_id", None) or version()}
     resource = Resource.create({"service.name": service, "service.version": build["version"]})
-    meters = MeterProvider([_reader(registry)], resource=resource, shutdown_on_exit=False)
+    meters = MeterProvider([_prometheus_reader(registry)], resource=resource, shutdown_on_exit=False)
     build_info = meters.get_meter("c5c3").create_gauge(
         "c5c3_build_info", description="Version and build ID of the running component"
     )
@@ -94,7 +94,7 @@ def start(settings: ConnectionSettings, service: str, programs: Sequence[str] = 
 def temporal_runtime(metrics: PrometheusConfig) -> Runtime:
     """Returns a Temporal runtime that serves its own metrics and forwards its warnings to Python logging."""
     log = logging.getLogger("temporal")
-    log.addFilter(_RateLimit())
+    log.addFilter(_RateLimitFilter())
     logs = LoggingConfig(
         filter=TelemetryFilter(core_level="WARN", other_level="ERROR"),
         forwarding=LogForwardingConfig(log, prepend_target_on_message=False),
@@ -145,7 +145,7 @@ def json_handler(stream: TextIO) -> logging.Handler:
 
 def add_context(record: logging.LogRecord) -> bool:
     """Adds the current order, step and trace, if any, to the record. Never drops a record."""
-    _shorten(record)
+    _drop_expected_traceback(record)
     context: dict[str, Any] = {}
     if activity.in_activity():
         info = activity.info()
@@ -165,7 +165,7 @@ def add_context(record: logging.LogRecord) -> bool:
     return True
 
 
-class _RateLimit(logging.Filter):
+class _RateLimitFilter(logging.Filter):
     """Limits each message to once a minute. During an outage, Temporal's core logs every failed poll."""
 
     def __init__(self) -> None:
@@ -180,7 +180,7 @@ class _RateLimit(logging.Filter):
         return True
 
 
-def _shorten(record: logging.LogRecord) -> None:
+def _drop_expected_traceback(record: logging.LogRecord) -> None:
     """Replaces the traceback of an ApplicationError with its message, because steps raise it on purpose."""
     error = record.exc_info[1] if record.exc_info else None
     if isinstance(error, ApplicationError):
@@ -202,5 +202,5 @@ def _formatter() -> JsonFormatter:
     return formatter
 
 
-def _reader(registry: CollectorRegistry) -> PrometheusMetricReader:
+def _prometheus_reader(registry: CollectorRegistry) -> PrometheusMetricReader:
     return PrometheusMetricReader(disable_target_info=True, scope_info_enabled=False, registry=registry)

@@ -13,7 +13,7 @@ _log = logging.getLogger(__name__)
 _SECONDS = 3
 
 
-class _FirstMessage(logging.Filter):
+class _FirstMessageFilter(logging.Filter):
     """Suppresses the exporter's log lines, which repeat for every attempt, and keeps the first as the cause."""
 
     message = ""
@@ -23,7 +23,7 @@ class _FirstMessage(logging.Filter):
         return False
 
 
-_exporter_log = _FirstMessage()
+_exporter_log = _FirstMessageFilter()
 
 
 class QuietSpanExporter(SpanExporter):

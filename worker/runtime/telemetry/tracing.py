@@ -36,10 +36,10 @@ class Tracing(client.Interceptor, worker.Interceptor):
     """The tracing interceptor. Pass it only to the client, because Temporal uses it for that client's worker too."""
 
     def intercept_client(self, next: client.OutboundInterceptor) -> client.OutboundInterceptor:
-        return _Client(next)
+        return _ClientInterceptor(next)
 
     def intercept_activity(self, next: worker.ActivityInboundInterceptor) -> worker.ActivityInboundInterceptor:
-        return _Activity(next)
+        return _ActivityInterceptor(next)
 
     def workflow_interceptor_class(self, input: worker.WorkflowInterceptorClassInput) -> type[WorkflowTracing]:
         return WorkflowTracing
@@ -53,23 +53,23 @@ class OrderAttribute(SpanProcessor):
             span.set_attribute(ORDER, workflow_id)
 
 
-class _Client(client.OutboundInterceptor):
+class _ClientInterceptor(client.OutboundInterceptor):
     """Sends the current span, if any, with every start, signal and update."""
 
     async def start_workflow(self, input: client.StartWorkflowInput) -> client.WorkflowHandle[Any, Any]:
-        input.headers = _with_current(input.headers)
+        input.headers = _with_current_span(input.headers)
         return await super().start_workflow(input)
 
     async def signal_workflow(self, input: client.SignalWorkflowInput) -> None:
-        input.headers = _with_current(input.headers)
+        input.headers = _with_current_span(input.headers)
         await super().signal_workflow(input)
 
     async def start_workflow_update(self, input: client.StartWorkflowUpdateInput) -> client.WorkflowUpdateHandle[Any]:
-        input.headers = _with_current(input.headers)
+        input.headers = _with_current_span(input.headers)
         return await super().start_workflow_update(input)
 
 
-class _Activity(worker.ActivityInboundInterceptor):
+class _ActivityInterceptor(worker.ActivityInboundInterceptor):
     async def execute_activity(self, input: worker.ExecuteActivityInput) -> Any:
         info = activity.info()
         context, links = _parent_and_links(info, _context(input.headers))
@@ -78,7 +78,7 @@ class _Activity(worker.ActivityInboundInterceptor):
             context=context,
             links=links,
             kind=SpanKind.CONSUMER,
-            attributes=_attributes(info),
+            attributes=_span_attributes(info),
             record_exception=False,
             set_status_on_exception=False,
         ) as span:
@@ -90,7 +90,7 @@ class _Activity(worker.ActivityInboundInterceptor):
                 raise
 
 
-def _with_current(headers: Mapping[str, Payload]) -> Mapping[str, Payload]:
+def _with_current_span(headers: Mapping[str, Payload]) -> Mapping[str, Payload]:
     carrier: dict[str, str] = {}
     _propagator.inject(carrier)
     value = carrier.get("traceparent")
@@ -122,7 +122,7 @@ def _parent_and_links(info: activity.Info, trigger: Context) -> tuple[Context, l
     return Context(), links
 
 
-def _attributes(info: activity.Info) -> dict[str, str | int]:
+def _span_attributes(info: activity.Info) -> dict[str, str | int]:
     attributes: dict[str, str | int] = {"attempt": info.attempt}
     if info.workflow_id and info.workflow_run_id:
         attributes |= {"workflow_id": info.workflow_id, "run_id": info.workflow_run_id}

@@ -42,24 +42,24 @@ class WorkflowTracing(WorkflowInboundInterceptor):
         self._received_at: datetime | None = None
 
     def init(self, outbound: WorkflowOutboundInterceptor) -> None:
-        super().init(_Outbound(outbound, self))
+        super().init(_OutboundInterceptor(outbound, self))
 
     async def execute_workflow(self, input: ExecuteWorkflowInput) -> Any:
         # Use the trace header of the workflow start only if no signal was handled before it, because a signal's header
         # is newer.
         if not self._triggered:
-            self._signalled(input.headers)
+            self._store_trace_header(input.headers)
         return await super().execute_workflow(input)
 
     async def handle_signal(self, input: HandleSignalInput) -> None:
-        self._signalled(input.headers)
+        self._store_trace_header(input.headers)
         await super().handle_signal(input)
 
     async def handle_update_handler(self, input: HandleUpdateInput) -> Any:
-        self._signalled(input.headers)
+        self._store_trace_header(input.headers)
         return await super().handle_update_handler(input)
 
-    def _signalled(self, headers: Mapping[str, Payload]) -> None:
+    def _store_trace_header(self, headers: Mapping[str, Payload]) -> None:
         """Keeps the trace header. A signal without one, such as the command line's, ends the previous trace."""
         self.trigger = headers.get(HEADER)
         self._triggered = True
@@ -79,7 +79,7 @@ class WorkflowTracing(WorkflowInboundInterceptor):
         return self.trigger
 
 
-class _Outbound(WorkflowOutboundInterceptor):
+class _OutboundInterceptor(WorkflowOutboundInterceptor):
     def __init__(self, next: WorkflowOutboundInterceptor, inbound: WorkflowTracing) -> None:
         super().__init__(next)
         self._inbound = inbound

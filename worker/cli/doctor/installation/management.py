@@ -49,8 +49,8 @@ async def checks(
     kinds = (*registry.definitions(), CONTROL_PLANE, *others)
     results = await asyncio.gather(
         guarded(AREA, served(AREA, cluster, kinds, namespace, orders, settings=settings)),
-        guarded(AREA, _watcher(cluster, namespace)),
-        guarded(AREA, _reference(cluster, settings)),
+        guarded(AREA, _check_watcher(cluster, namespace)),
+        guarded(AREA, _check_cobaltcore(cluster, settings)),
     )
     return [check for checks in results for check in checks]
 
@@ -71,7 +71,7 @@ async def served(
 
     settings  None for a target cluster
     """
-    answers = await in_batches(_is_served(cluster, kind, namespace) for kind in kinds)
+    answers = await in_batches(_has_crd(cluster, kind, namespace) for kind in kinds)
     unserved = [kind for kind, answer in zip(kinds, answers, strict=True) if answer is False]
     outdated = await definitions.outdated(cluster)
     remedies = {KORC_GROUP: _INSTALL_KORC}
@@ -91,7 +91,7 @@ async def served(
     count = f"{len(kinds) - len(unserved)} other" if unserved else len(kinds)
     checks = checks or [ok(area, f"all {count} CRDs are installed with the required API versions")]
     checks += [warn(area, text, f"{remedies[CONTROL_PLANE.group]}; then apply the orders again") for text in outdated]
-    checks += systems.checks(unserved, await _admitted(cluster, orders))
+    checks += systems.checks(unserved, await _allowed_orders(cluster, orders))
     checks += ready_orders.catalog_entries(orders, regions=KORC_REGION not in unserved)
     return checks + ready_orders.connected_users(orders)
 
@@ -106,7 +106,7 @@ async def _install_crds(cluster: Cluster, settings: CommandLineSettings | None, 
     return f"{remedy}. {without_helm}" if without_helm else remedy
 
 
-async def _admitted(cluster: Cluster, orders: Sequence[Order]) -> list[Order]:
+async def _allowed_orders(cluster: Cluster, orders: Sequence[Order]) -> list[Order]:
     if not orders:
         return []
     try:
@@ -117,7 +117,7 @@ async def _admitted(cluster: Cluster, orders: Sequence[Order]) -> list[Order]:
     return systems.admitted(orders, [ControlPlane.model_validate(raw) for raw in listed["items"]])
 
 
-async def _is_served(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:
+async def _has_crd(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:
     """Returns whether the cluster has the kind's CRD, or None if the user lacks the rights to find that out."""
     try:
         try:
@@ -136,7 +136,7 @@ async def _is_served(cluster: Cluster, kind: Kind, namespace: str) -> bool | Non
     return True
 
 
-async def _watcher(cluster: Cluster, namespace: str) -> list[Check]:
+async def _check_watcher(cluster: Cluster, namespace: str) -> list[Check]:
     holder, renewed = await renewal(cluster, namespace, WATCHER_LEASE)
     lease = f"the Lease {namespace}/{WATCHER_LEASE}"
     if renewed:
@@ -152,7 +152,7 @@ async def _watcher(cluster: Cluster, namespace: str) -> list[Check]:
     return [fail(AREA, f"no watcher is active: {holder} holds {lease} but did not renew it during the check", remedy)]
 
 
-async def _reference(cluster: Cluster, settings: CommandLineSettings) -> list[Check]:
+async def _check_cobaltcore(cluster: Cluster, settings: CommandLineSettings) -> list[Check]:
     holder, renewed = await renewal(cluster, settings.reference_namespace, REFERENCE_LEASE)
     if not renewed:
         return [ok(AREA, "CobaltCore is not running")]

@@ -18,7 +18,7 @@ from worker.settings import TEMPORAL_LOGIN
 _WITHOUT_LOGIN = dict.fromkeys(TEMPORAL_LOGIN) | {"temporal_tls": False}
 
 
-async def find(reach: CliClients, run: Installation) -> tuple[Client, CommandLineSettings] | None:
+async def find(clients: CliClients, run: Installation) -> tuple[Client, CommandLineSettings] | None:
     """Returns a client and the settings for the Temporal of `c5c3-orders run`, or None if it cannot be reached.
 
     It tries the address in the watcher's Lease, and then the user's address, which may be a forwarded port.
@@ -27,11 +27,11 @@ async def find(reach: CliClients, run: Installation) -> tuple[Client, CommandLin
     """
     # Use the Lease's address only if it is loopback, because the Temporal of `c5c3-orders run` listens nowhere else.
     named = [run.temporal_address] if run.temporal_address.startswith("127.0.0.1:") else []
-    for address in dict.fromkeys([*named, reach.settings.temporal_address]):
+    for address in dict.fromkeys([*named, clients.settings.temporal_address]):
         place = {"temporal_address": address, "temporal_namespace": run.temporal_namespace}
-        settings = reach.settings.model_copy(update=_WITHOUT_LOGIN | place)
+        settings = clients.settings.model_copy(update=_WITHOUT_LOGIN | place)
         with suppress(TemporalUnusable, RPCError):
-            client = await CliClients(reach.registry, settings, None, None).temporal()
+            client = await CliClients(clients.registry, settings, None, None).temporal()
             request = DescribeNamespaceRequest(namespace=client.namespace)
             described = await client.workflow_service.describe_namespace(request, timeout=timedelta(seconds=10))
             if described.namespace_info.id == run.temporal_namespace_id:

@@ -57,7 +57,7 @@ class Permission:
 
 def needed_at_home(namespace: str) -> list[Permission]:
     """Returns every right that deploy/rbac/management.yaml grants, for a product that is installed in `namespace`."""
-    rights = _granted(_objects("management"))
+    rights = _permissions_in_roles(_load_manifest("management"))
     return list(
         dict.fromkeys(replace(right, namespace=namespace) if right.namespace == _SYSTEM else right for right in rights)
     )
@@ -69,21 +69,21 @@ def needed_on_target(served: Sequence[str | None], keystones: Sequence[str]) -> 
     served     namespaces whose orders are served, None for all
     keystones  namespaces of the Keystones placed on the cluster
     """
-    roles = list(_objects("target"))
-    for_orders = list(_granted(role for role in roles if role["metadata"]["name"] != _KEYSTONE))
-    for_keystones = list(_granted(role for role in roles if role["metadata"]["name"] == _KEYSTONE))
+    roles = list(_load_manifest("target"))
+    for_orders = list(_permissions_in_roles(role for role in roles if role["metadata"]["name"] != _KEYSTONE))
+    for_keystones = list(_permissions_in_roles(role for role in roles if role["metadata"]["name"] == _KEYSTONE))
     for_keystones += [right for right in for_orders if right.resource == "databases"]
     needed = [replace(right, namespace=namespace or "") for namespace in served for right in for_orders]
     needed += [replace(right, namespace=namespace) for namespace in keystones for right in for_keystones]
     return list(dict.fromkeys(needed))
 
 
-def _objects(manifest: str) -> Iterator[Any]:
+def _load_manifest(manifest: str) -> Iterator[Any]:
     text = (FILES / "deploy" / "rbac" / f"{manifest}.yaml").read_text()
     return (document for document in yaml.safe_load_all(text) if document)
 
 
-def _granted(objects: Iterable[Any]) -> Iterator[Permission]:
+def _permissions_in_roles(objects: Iterable[Any]) -> Iterator[Permission]:
     for role in objects:
         namespace = role["metadata"].get("namespace", "") if role["kind"] == "Role" else ""
         for rule in role.get("rules") or ():
@@ -116,7 +116,7 @@ async def checks(cluster: Cluster, settings: CommandLineSettings, account: str, 
         found = await granted(AREA, cluster, rights, subject, whose, manifest, "")
         if all(each.state is not CheckState.FAIL for each in found):
             return found
-        remedy = await _restoring(cluster, settings, account, manifest, values, is_printed=is_printed)
+        remedy = await _advice_to_restore(cluster, settings, account, manifest, values, is_printed=is_printed)
         return [fail(AREA, each.text, remedy) for each in found]
 
     results = await check(needed_at_home(namespace), "deploy/rbac/management.yaml", "rbac.create=true")
@@ -124,14 +124,16 @@ async def checks(cluster: Cluster, settings: CommandLineSettings, account: str, 
         # In planes.yaml, the rules for other API groups serve to create the secret store, so they are required only if
         # an OpenBao URL is configured.
         rights = [
-            right for right in _granted(_objects("planes")) if settings.planes_openbao_url or right.group == _OURS
+            right
+            for right in _permissions_in_roles(_load_manifest("planes"))
+            if settings.planes_openbao_url or right.group == _OURS
         ]
         is_printed = not settings.planes_openbao_url
         results += await check(rights, "deploy/rbac/planes.yaml", "planes.serve", is_printed=is_printed)
     return list(dict.fromkeys(results))
 
 
-async def _restoring(
+async def _advice_to_restore(
     cluster: Cluster, settings: CommandLineSettings, account: str, manifest: str, values: str, *, is_printed: bool
 ) -> str:
     """Returns the remedy for a missing permission of `manifest`.
@@ -224,10 +226,10 @@ async def granted(
     denied = [right for right, allowed in zip(rights, answers, strict=True) if not allowed]
     if not denied:
         return [ok(area, f"{whose} has all {len(rights)} permissions in {manifest}")]
-    return [fail(area, f"{whose} is not allowed to {phrase}", remedy) for phrase in _phrases(denied)]
+    return [fail(area, f"{whose} is not allowed to {phrase}", remedy) for phrase in _describe_permissions(denied)]
 
 
-def _phrases(rights: Sequence[Permission]) -> list[str]:
+def _describe_permissions(rights: Sequence[Permission]) -> list[str]:
     """Returns texts such as `get, list secrets in namespace a, b`, one for each resource and set of verbs."""
     verbs_by_place: dict[tuple[str, str], list[str]] = {}
     for right in rights:
@@ -236,9 +238,9 @@ def _phrases(rights: Sequence[Permission]) -> list[str]:
     namespaces_by_action: dict[str, list[str]] = {}
     for (resource, namespace), verbs in verbs_by_place.items():
         namespaces_by_action.setdefault(f"{', '.join(verbs)} {resource}", []).append(namespace)
-    return [action + _in(namespaces) for action, namespaces in namespaces_by_action.items()]
+    return [action + _namespace_suffix(namespaces) for action, namespaces in namespaces_by_action.items()]
 
 
-def _in(namespaces: Iterable[str]) -> str:
+def _namespace_suffix(namespaces: Iterable[str]) -> str:
     named = ", ".join(namespace for namespace in namespaces if namespace)
     return f" in namespace {named}" if named else ""

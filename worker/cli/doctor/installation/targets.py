@@ -93,8 +93,8 @@ async def _check_cluster(
         text = f"{name} responds to this command, but the operator cannot watch it, so its orders are not reconciled"
         remedy = f"check that the operator can reach its API server. {_NETWORK_POLICY}. The watcher's log has the error"
         checks.append(fail(AREA, text, remedy))
-    gone = await _gone(cluster, served)
-    checks += [_report_gone(name, namespace) for namespace in gone]
+    gone = await _missing_namespaces(cluster, served)
+    checks += [_report_missing_namespaces(name, namespace) for namespace in gone]
     live = [namespace for namespace in served if namespace not in gone]
     if live:
         checks += await management.served(AREA, cluster, registry.definitions(on_target=True), live[0] or "default")
@@ -113,14 +113,14 @@ async def _check_cluster(
     return checks
 
 
-async def _gone(cluster: Cluster, served: Sequence[str | None]) -> list[str]:
+async def _missing_namespaces(cluster: Cluster, served: Sequence[str | None]) -> list[str]:
     """Returns the registered namespaces that do not exist."""
     names = [name for name in served if name]
     answers = await in_batches(namespaces.is_gone(cluster, name) for name in names)
     return [name for name, is_gone in zip(names, answers, strict=True) if is_gone]
 
 
-def _report_gone(cluster: str, namespace: str) -> Check:
+def _report_missing_namespaces(cluster: str, namespace: str) -> Check:
     remedy = (
         f"remove {namespace} from the registration Secret {cluster}. Then remove it from the values of the chart"
         " target-cluster-access, because the next `helm upgrade` fails otherwise. See"

@@ -56,7 +56,7 @@ async def checks(client: Client, settings: CommandLineSettings) -> list[Check]:
     except TemporalUnusable as error:
         text, _, remedy = str(error).partition(": ")
         results.append(fail(AREA, text, remedy))
-    results.append(await _workers(client, settings.task_queue))
+    results.append(await _check_workers(client, settings.task_queue))
     results += await stuck(client, settings.task_queue)
     return results + await stranded(client, settings.task_queue)
 
@@ -134,14 +134,15 @@ async def _reports_problems(client: Client) -> bool:
     return namespace.namespace_info.capabilities.reported_problems_search_attribute
 
 
-async def _workers(client: Client, task_queue: str) -> Check:
+async def _check_workers(client: Client, task_queue: str) -> Check:
     """Checks that a worker answers a query of one open run, and names the workers that have polled since."""
     polling = await runs.pollers(client, task_queue)
     if not polling:
         return fail(AREA, f"no worker is polling the task queue {task_queue}", _START)
-    last = f"the last worker to poll {task_queue} was {_named(polling[0])}, {age(_polled(polling[0]))} ago"
+    latest = polling[0]
+    last = f"the last worker to poll {task_queue} was {_describe_poller(latest)}, {age(_last_poll_time(latest))} ago"
     async for run in client.list_workflows(_OPEN.format(task_queue), page_size=_NAMED_RUNS, limit=_NAMED_RUNS):
-        described = await _described(client, run.id)
+        described = await _describe_workflow(client, run.id)
         if described is None or failing_runs.is_failing(described):
             # Try another workflow, because a stuck one cannot answer a query even if the workers are healthy.
             continue
@@ -150,7 +151,7 @@ async def _workers(client: Client, task_queue: str) -> Check:
         events = (await client.get_workflow_handle(run.id).fetch_history()).events
         queues = [event.workflow_task_scheduled_event_attributes.task_queue for event in events]
         own = next((queue for queue in reversed(queues) if queue.name), task_queue)
-        before = max(map(_polled, [*polling, *await runs.pollers(client, own)]))
+        before = max(map(_last_poll_time, [*polling, *await runs.pollers(client, own)]))
         began = time.monotonic()
         try:
             await client.get_workflow_handle(run.id).query("describe", rpc_timeout=_ANSWER)
@@ -165,16 +166,16 @@ async def _workers(client: Client, task_queue: str) -> Check:
             return fail(AREA, f"no worker responded to a query for {run.id} ({message}); {last}", _START)
         text = f"workers are polling {task_queue} and responding ({time.monotonic() - began:.2f} s)"
         after = [*await runs.pollers(client, task_queue), *await runs.pollers(client, own)]
-        names = ", ".join(sorted({_named(poller) for poller in after if _polled(poller) > before}))
+        names = ", ".join(sorted({_describe_poller(poller) for poller in after if _last_poll_time(poller) > before}))
         return ok(AREA, f"{text}: {names}" if names else text)
     return skip(AREA, f"workers were not tested, because there is no running workflow to query; {last}")
 
 
-def _polled(poller: PollerInfo) -> datetime:
+def _last_poll_time(poller: PollerInfo) -> datetime:
     return poller.last_access_time.ToDatetime(UTC)
 
 
-def _named(poller: PollerInfo) -> str:
+def _describe_poller(poller: PollerInfo) -> str:
     version = poller.deployment_options.build_id
     return poller.identity + (f" (version {version})" if version else "")
 
@@ -196,7 +197,7 @@ async def runs_of(
     started = {run.id: run.start_time async for run in client.list_workflows(_OPEN.format(task_queue))}
     running = set(started)
     served = [order for order in listed.orders if order.needs_run] + missed_turn(listed.orders)
-    backlog = await _backlog(client, served, running, watcher_since)
+    backlog = await _startup_backlog(client, served, running, watcher_since)
     checks = await _orders_without_run(client, served, running | backlog)
     if backlog:
         text = f"the watcher has just started, and {len(backlog)} of {len(served)} orders have no workflow yet"
@@ -207,12 +208,14 @@ async def runs_of(
     return checks or [ok(AREA, f"all {len(served)} orders have a running workflow, and no workflow is orphaned")]
 
 
-async def _backlog(client: Client, served: Sequence[Order], running: set[str], since: datetime | None) -> set[str]:
+async def _startup_backlog(
+    client: Client, served: Sequence[Order], running: set[str], since: datetime | None
+) -> set[str]:
     """Returns the workflow ids that a new watcher has not had the time to start in an empty Temporal."""
     if since is None or datetime.now(UTC) > since + _WATCHER_START + len(served) * _START_OF_A_RUN:
         return set()
     inherited = {order.ref.workflow_id for order in served if order.created and order.created <= since}
-    return {workflow_id for workflow_id in inherited - running if await _described(client, workflow_id) is None}
+    return {workflow_id for workflow_id in inherited - running if await _describe_workflow(client, workflow_id) is None}
 
 
 async def _orders_without_run(client: Client, served: Sequence[Order], running: set[str]) -> list[Check]:
@@ -226,7 +229,7 @@ async def _orders_without_run(client: Client, served: Sequence[Order], running: 
         ref = order.ref
         if ref.workflow_id in running or order.created is None or order.created >= young_since:
             continue
-        run = await _described(client, ref.workflow_id)
+        run = await _describe_workflow(client, ref.workflow_id)
         if run is None or not (run.close_time is None or _has_just_completed(run, order.created)):
             where = f" on {ref.cluster}" if ref.cluster else ""
             checks.append(
@@ -252,7 +255,7 @@ async def _runs_without_order(client: Client, listed: OrderList, running: set[st
         if workflow_id.startswith(f"{CONTROL_PLANE.kind}:"):
             # Skip ControlPlane workflows, because `listed` contains no ControlPlanes. They are checked separately.
             continue
-        if _ours(workflow_id, unread_clusters) and await _is_open(client, workflow_id):
+        if _is_order_on_listed_cluster(workflow_id, unread_clusters) and await _is_open(client, workflow_id):
             command = f"{_workflow_command(client, 'signal', workflow_id)} --name resync"
             remedy = f"the workflow will finish when the watcher next starts. To finish it now: {command}"
             checks.append(warn(AREA, f"workflow {workflow_id} is running, but its order does not exist", remedy))
@@ -260,11 +263,11 @@ async def _runs_without_order(client: Client, listed: OrderList, running: set[st
 
 
 async def _is_open(client: Client, workflow_id: str) -> bool:
-    run = await _described(client, workflow_id)
+    run = await _describe_workflow(client, workflow_id)
     return run is not None and run.close_time is None
 
 
-async def _described(client: Client, workflow_id: str) -> WorkflowExecutionDescription | None:
+async def _describe_workflow(client: Client, workflow_id: str) -> WorkflowExecutionDescription | None:
     try:
         return await client.get_workflow_handle(workflow_id).describe()
     except RPCError as error:
@@ -273,7 +276,7 @@ async def _described(client: Client, workflow_id: str) -> WorkflowExecutionDescr
         raise
 
 
-def _ours(workflow_id: str, unread: set[str]) -> bool:
+def _is_order_on_listed_cluster(workflow_id: str, unread: set[str]) -> bool:
     """True if the workflow id belongs to an order on a cluster that was read. `unread` names the other clusters."""
     try:
         ref = OrderRef.parse(workflow_id)

@@ -30,7 +30,7 @@ async def checks(management: Cluster, orders: Sequence[Order], registry: Registr
     if not endangered:
         return []
 
-    lockouts = await _lockouts(management)
+    lockouts = await _read_lockouts(management)
     dated = sorted((at, order.ref.workflow_id) for at, order in endangered if not _is_revoked(order, lockouts))
     warnings = []
     if expiring := [(at, name) for at, name in dated if at > now]:
@@ -46,7 +46,7 @@ def _warning(fact: str, dated: Sequence[tuple[datetime, str]]) -> Check:
     return warn(AREA, text, f"c5c3-orders explain {first}")
 
 
-async def _lockouts(management: Cluster) -> list[Lockout]:
+async def _read_lockouts(management: Cluster) -> list[Lockout]:
     # Ignore errors here, because the lockout check reports them.
     with suppress(ClusterError):
         leases = (await management.list(LEASE, labels=LABELS))["items"]

@@ -14,7 +14,7 @@ from worker.cli.reads import in_batches
 AREA = "workloads"
 
 
-async def checks(reach: CliClients, orders: Sequence[Order]) -> list[Check]:
+async def checks(clients: CliClients, orders: Sequence[Order]) -> list[Check]:
     """Returns a warning for each workload and Secret. No result is a failure, so the exit code never changes."""
     by_namespace: dict[str, list[Order]] = {}
     targets: set[str] = set()
@@ -28,7 +28,7 @@ async def checks(reach: CliClients, orders: Sequence[Order]) -> list[Check]:
 
     async def search(namespace: str) -> list[stale.StaleWorkload]:
         try:
-            return await stale.find(reach, by_namespace[namespace])
+            return await stale.find(clients, by_namespace[namespace])
         except ClusterError as error:
             unlisted[namespace] = error
             return []

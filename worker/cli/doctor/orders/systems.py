@@ -30,10 +30,10 @@ STORE_DISABLES = (
 def admitted(orders: Sequence[Order], planes: Sequence[ControlPlane]) -> list[Order]:
     """Returns the orders whose plane consents to their namespace, and has what they order."""
     by_key = {plane.key: plane for plane in planes}
-    return [order for order in orders if _is_admitted(order, by_key.get(order.control_plane))]
+    return [order for order in orders if _is_allowed(order, by_key.get(order.control_plane))]
 
 
-def _is_admitted(order: Order, plane: ControlPlane | None) -> bool:
+def _is_allowed(order: Order, plane: ControlPlane | None) -> bool:
     if plane is None or is_frozen(order):
         return False
     if order.kind == kinds.KEYSTONE_SERVICE.kind:

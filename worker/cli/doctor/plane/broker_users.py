@@ -39,7 +39,7 @@ Vhosts = Mapping[BrokerRef, Mapping[str, Child]]
 
 
 @dataclass(frozen=True)
-class _Inventory:
+class _BrokerInventory:
     """What one broker has reported.
 
     url          the address of its management API
@@ -53,13 +53,13 @@ class _Inventory:
     tagged: frozenset[str]
     permissions: Mapping[str, set[str]]
 
-    def is_same_broker(self, other: _Inventory) -> bool:
+    def is_same_broker(self, other: _BrokerInventory) -> bool:
         return self.url == other.url or self.identity == other.identity
 
 
 async def vhost_objects(management: Cluster) -> Vhosts:
     vhosts: dict[BrokerRef, dict[str, Child]] = defaultdict(dict)
-    for child in await _objects(management, BROKER_VHOST):
+    for child in await _list_objects(management, BROKER_VHOST):
         if name := vhost_of(child):
             vhosts[_broker_of(child)][name] = child
     return dict(vhosts)
@@ -75,18 +75,18 @@ def brokers_in_use(planes: Sequence[ControlPlane], vhosts: Vhosts) -> list[Broke
 async def checks(management: Cluster, refs: Sequence[BrokerRef], vhosts: Vhosts) -> list[Check]:
     """Checks each broker once, even if several RabbitmqClusters stand for it."""
     results: list[Check] = []
-    inventories: dict[BrokerRef, _Inventory] = {}
+    inventories: dict[BrokerRef, _BrokerInventory] = {}
 
     async def read(ref: BrokerRef) -> None:
         try:
-            inventories[ref] = await _inventory(management, ref)
+            inventories[ref] = await _read_inventory(management, ref)
         except Unreachable as error:
-            results.extend(_skipped(ref, error))
+            results.extend(_report_skipped(ref, error))
 
     await asyncio.gather(*map(read, refs))
     if not inventories:
         return results
-    users = await _objects(management, BROKER_USER)
+    users = await _list_objects(management, BROKER_USER)
 
     for ref, inventory in sorted(inventories.items()):
         aliases = {other for other in inventories if inventory.is_same_broker(inventories[other])}
@@ -100,17 +100,21 @@ async def checks(management: Cluster, refs: Sequence[BrokerRef], vhosts: Vhosts)
         try:
             results += await _check_broker(management, ref, inventory, set(filter(None, declared)), ordered)
         except Unreachable as error:
-            results += _skipped(ref, error)
+            results += _report_skipped(ref, error)
     return results
 
 
 async def _check_broker(
-    management: Cluster, ref: BrokerRef, before: _Inventory, declared: set[IssuedUser], ordered: Mapping[str, Child]
+    management: Cluster,
+    ref: BrokerRef,
+    before: _BrokerInventory,
+    declared: set[IssuedUser],
+    ordered: Mapping[str, Child],
 ) -> list[Check]:
     """Reports the issued users that are not `declared`. `ordered` has the Vhost objects for this broker."""
-    undeclared = _issued(before, ordered) - declared
-    after = await _inventory(management, ref) if undeclared else before
-    undeclared &= _issued(after, ordered)
+    undeclared = _issued_users(before, ordered) - declared
+    after = await _read_inventory(management, ref) if undeclared else before
+    undeclared &= _issued_users(after, ordered)
     if not undeclared:
         return [ok(AREA, f"{ref} has no revoked users")]
 
@@ -131,7 +135,7 @@ async def _check_broker(
     return [*(_warn_of_revoked(ref, deletable[start : start + _USERS_PER_COMMAND]) for start in starts), *doubtful]
 
 
-def _issued(inventory: _Inventory, ordered: Collection[str]) -> set[IssuedUser]:
+def _issued_users(inventory: _BrokerInventory, ordered: Collection[str]) -> set[IssuedUser]:
     """Returns the users that can open the vhost after which they are named, if that vhost is ours.
 
     A vhost from CobaltCore has no tag while its order exists, so the `ordered` vhosts count too.
@@ -141,13 +145,15 @@ def _issued(inventory: _Inventory, ordered: Collection[str]) -> set[IssuedUser]:
     return {user for user in users if user.vhost in ours and user.vhost in inventory.permissions[user.name]}
 
 
-async def _inventory(management: Cluster, ref: BrokerRef) -> _Inventory:
+async def _read_inventory(management: Cluster, ref: BrokerRef) -> _BrokerInventory:
     async with brokers.connect(management, ref) as (located, api):
         identity = (await api.cluster_id(), frozenset(await api.nodes()))
-        return _Inventory(located.bus.management_url, identity, await api.vhosts_tagged(TAG), await api.permissions())
+        return _BrokerInventory(
+            located.bus.management_url, identity, await api.vhosts_tagged(TAG), await api.permissions()
+        )
 
 
-async def _objects(management: Cluster, kind: Kind) -> list[Child]:
+async def _list_objects(management: Cluster, kind: Kind) -> list[Child]:
     """Lists all objects of the kind, without a label selector, because children from CobaltCore may have no labels."""
     children = []
     with suppress(NotServed):
@@ -160,7 +166,7 @@ def _broker_of(child: Child) -> BrokerRef:
     return BrokerRef(child.metadata.namespace, cluster_of(child))
 
 
-def _skipped(ref: BrokerRef, error: Unreachable) -> list[Check]:
+def _report_skipped(ref: BrokerRef, error: Unreachable) -> list[Check]:
     if error.gone:
         return []
     text = (

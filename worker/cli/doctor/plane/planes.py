@@ -49,13 +49,19 @@ async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
     if not planes:
         remedy = "every order needs a ControlPlane. Generate one with `c5c3-orders plane init`"
         return [warn(AREA, "there is no ControlPlane", remedy)]
-    parts = (_credential, _application_credential, _bundles, _database, _prefixes)
+    parts = (
+        _check_admin_credential,
+        _check_application_credential,
+        _check_ca_bundle_sizes,
+        _check_database,
+        _check_prefixes,
+    )
     pending = [part(clusters, plane) for plane in planes for part in parts]
     pending += [brokers.checks(clusters.management, plane, orders) for plane in planes]
     pending.append(_brokers(clusters.management, planes))
     pending.append(stores.checks(clusters.management, planes, systems.admitted(orders, planes)))
     results = await asyncio.gather(*(guarded(AREA, checking) for checking in pending))
-    results += map(_duplicates, planes)
+    results += map(_check_duplicate_assignments, planes)
     results += map(_unversioned_address, planes)
     results += map(spelling.checks, listed)
     return [check for result in results for check in result]
@@ -71,7 +77,7 @@ async def _brokers(management: Cluster, planes: Sequence[ControlPlane]) -> list[
     return [check for result in results for check in result]
 
 
-def _duplicates(plane: ControlPlane) -> list[Check]:
+def _check_duplicate_assignments(plane: ControlPlane) -> list[Check]:
     places = [place(namespace, cluster) for namespace, cluster in plane.duplicate_assignments()]
     if not places:
         return []
@@ -79,7 +85,7 @@ def _duplicates(plane: ControlPlane) -> list[Check]:
     return [warn(AREA, text, f"keep only the first: c5c3-orders plane assign {plane.key} {shlex.join(places[:20])}")]
 
 
-async def _prefixes(clusters: Clusters, plane: ControlPlane) -> list[Check]:
+async def _check_prefixes(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     places = [entry.place for entry in plane.spec.namespace_assignments if is_prefix(entry.namespace)]
     problems = [await prefixes.registration_problem(clusters, prefix, cluster) for prefix, cluster in places]
     return [warn(AREA, f"{plane.key}: {problem}", prefixes.EVERY_NAMESPACE) for problem in problems if problem]
@@ -92,7 +98,7 @@ def _unversioned_address(plane: ControlPlane) -> list[Check]:
     return [warn(AREA, text, "append /v3 to spec.services.keystone.external.authURL")]
 
 
-async def _bundles(clusters: Clusters, plane: ControlPlane) -> list[Check]:
+async def _check_ca_bundle_sizes(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     """Reports a CA bundle that is too large for a tenant's environment. Other checks report a missing Secret."""
     checks = []
     for cluster, namespace, name, key in _bundle_places(plane):
@@ -135,7 +141,7 @@ def _has_only_infrastructure(plane: ControlPlane) -> bool:
     return eligibility.has_only_infrastructure(plane.spec.model_dump(by_alias=True, exclude_unset=True))
 
 
-async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
+async def _check_admin_credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     """Checks the admin credential that K-ORC uses for the plane."""
     checks = []
     if plane.paused:
@@ -184,7 +190,7 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     return checks or [ok(AREA, f"{plane.key}: the admin credential is ready, and K-ORC has imported its domain")]
 
 
-async def _application_credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
+async def _check_application_credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     """Logs in with the plane's application credential. Warns if it is restricted, or its user can become inactive.
 
     A plane with a password is skipped, because a failed login could lock the admin out.
@@ -216,13 +222,13 @@ async def _application_credential(clusters: Clusters, plane: ControlPlane) -> li
     return checks or [ok(AREA, f"{plane.key}: the admin application credential is unrestricted")]
 
 
-async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
+async def _check_database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     """Checks the prerequisites of MariaDBDatabases if the plane issues credentials."""
     if not plane.issues_credentials or plane.database is None:
         return [ok(AREA, f"{plane.key}: issues no database credentials, so no database setup is needed")]
     checks = []
     if not plane.db_credentials_ready:
-        checks.append(_not_onboarded(plane))
+        checks.append(_report_not_onboarded(plane))
     name = plane.database.cluster_ref.name
     try:
         keystone = await clusters.get(plane.keystone_cluster)
@@ -250,7 +256,7 @@ async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     return checks or [ok(AREA, f"{plane.key}: database {name} is set up and Ready; the client certificate {state}")]
 
 
-def _not_onboarded(plane: ControlPlane) -> Check:
+def _report_not_onboarded(plane: ControlPlane) -> Check:
     text = f"{plane.key}: DBCredentialsReady is not True"
     condition = find(plane.status.conditions, DB_CREDENTIALS_READY)
     # For this type of ControlPlane, another operator sets the condition, so suggest the onboarding command.

@@ -28,24 +28,24 @@ def checks(raw: Object) -> list[Check]:
     plane = ControlPlane.model_validate(raw)
     return [
         warn(AREA, f"{plane.key}: the field {path} is unknown, and has no effect", f"did you mean {meant}?")
-        for path, meant in dict(_misspelt(raw["spec"], plane.spec, "spec")).items()
+        for path, meant in dict(_misspelled_fields(raw["spec"], plane.spec, "spec")).items()
     ]
 
 
-def _misspelt(written: object, parsed: object, path: str) -> Iterator[tuple[str, str]]:
+def _misspelled_fields(written: object, parsed: object, path: str) -> Iterator[tuple[str, str]]:
     """Yields the path of each misspelt field in `written`, and the name that was probably meant.
 
     parsed  the model that `written` was parsed into, which knows the valid names
     """
     if isinstance(written, list) and isinstance(parsed, tuple):
         for item, parsed_item in zip(written, parsed, strict=False):
-            yield from _misspelt(item, parsed_item, f"{path}[]")
+            yield from _misspelled_fields(item, parsed_item, f"{path}[]")
     if not isinstance(written, dict) or not isinstance(parsed, BaseModel):
         return
     attributes = {field.alias or name: name for name, field in type(parsed).model_fields.items()}
     unset = [name for name in attributes if name not in written]
     for name, value in written.items():
         if name in attributes:
-            yield from _misspelt(value, getattr(parsed, attributes[name]), f"{path}.{name}")
+            yield from _misspelled_fields(value, getattr(parsed, attributes[name]), f"{path}.{name}")
         elif close := difflib.get_close_matches(name, unset, 1, _SIMILARITY):
             yield f"{path}.{name}", close[0]

@@ -41,8 +41,8 @@ async def checks(management: Cluster, planes: list[ControlPlane], orders: Sequen
         fact = "no ControlPlane has a secret store for OpenBao"
         remedy = _creating_stores(planes)
         return [systems.absence(AREA, fact, systems.STORE_DISABLES, needing, remedy, "a secret store for OpenBao")]
-    stores = [check for plane in planes for check in await _stores(management, plane, needing)]
-    return [*stores, *await _openbao(management, with_store)]
+    stores = [check for plane in planes for check in await _check_stores(management, plane, needing)]
+    return [*stores, *await _check_openbao_servers(management, with_store)]
 
 
 def _creating_stores(planes: Sequence[ControlPlane]) -> str:
@@ -68,7 +68,7 @@ async def _has_store(management: Cluster, plane: ControlPlane) -> bool:
     return False
 
 
-async def _stores(management: Cluster, plane: ControlPlane, needing: Sequence[Order]) -> list[Check]:
+async def _check_stores(management: Cluster, plane: ControlPlane, needing: Sequence[Order]) -> list[Check]:
     """Checks the cluster-wide secret store, or the store in each namespace that may register services."""
     ref = plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
@@ -105,7 +105,7 @@ async def _stores(management: Cluster, plane: ControlPlane, needing: Sequence[Or
     return checks or [ok(AREA, f"{plane.key}: {kind.kind} {ref['name']} is Ready{place}")]
 
 
-async def _openbao(management: Cluster, planes: list[ControlPlane]) -> list[Check]:
+async def _check_openbao_servers(management: Cluster, planes: list[ControlPlane]) -> list[Check]:
     """Checks the health of every OpenBao that a plane's store names, each server once."""
     servers = set()
     unusable = []
@@ -143,7 +143,7 @@ async def health(server: str) -> list[Check]:
             status = answer.status
             body = await answer.text()
     except aiohttp.ClientSSLError as error:
-        return [_unchecked(server, error)]
+        return [_report_closed_connection(server, error)]
     except (aiohttp.ClientConnectorError, TimeoutError) as error:
         if isinstance(error.__cause__, ConnectionResetError):
             # A reset points to a proxy, because OpenBao itself completes the TLS handshake or sends an alert even when
@@ -157,7 +157,7 @@ async def health(server: str) -> list[Check]:
         )
         return [warn(AREA, text, "run `c5c3-orders doctor` in a worker pod, where that hostname resolves")]
     except (aiohttp.ClientError, OSError) as error:
-        return [_unchecked(server, error)]
+        return [_report_closed_connection(server, error)]
     if status == 503 and '"sealed"' not in body:
         return [fail(AREA, f"OpenBao at {server} is sealed or down: its proxy returned HTTP 503", _CHECK_SEAL)]
     if status in _UNHEALTHY:
@@ -165,16 +165,16 @@ async def health(server: str) -> list[Check]:
         return [fail(AREA, f"OpenBao at {server} {fault}", remedy)]
     if status >= 400:
         return [warn(AREA, f"OpenBao at {server} failed its health check with HTTP {status}", "check OpenBao's logs")]
-    return [ok(AREA, f"OpenBao at {server} is unsealed"), *versions.OPENBAO.checks(_version(body), server)]
+    return [ok(AREA, f"OpenBao at {server} is unsealed"), *versions.OPENBAO.checks(_parse_version(body), server)]
 
 
-def _unchecked(server: str, error: Exception) -> Check:
+def _report_closed_connection(server: str, error: Exception) -> Check:
     """Reports a closed connection. Only a TLS alert shows that the missing client certificate was the cause."""
     text = _DECLINES if "_ALERT_" in str(error) else _CLOSES
     return skip(AREA, text.format(server))
 
 
-def _version(body: str) -> str:
+def _parse_version(body: str) -> str:
     try:
         return str(json.loads(body)["version"])
     except (ValueError, KeyError, TypeError):
