@@ -1,6 +1,6 @@
 """Everything that the random stories leave out, because it is a known limit of the product.
 
-Each entry names a test in tests/unit/stories that plays the case and is expected to fail. Each such test has a row in
+Each entry names a test in tests/unit that plays the case and is expected to fail. Each such test has a row in
 the manual. An event or an invariant has no other exception: to avoid a fault, fix it or add it here.
 """
 
