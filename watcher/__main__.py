@@ -21,7 +21,7 @@ def main(
         from watcher.program import run
         from workflows.registry import served_kinds
     served = served_kinds(settings.plane_namespaces or None, rotations=settings.serves_rotations)
-    start.leave(run(settings, registry or served))
+    start.exit_process(run(settings, registry or served))
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ from activities.clients.kube.clusters import REGISTRATION_LABEL
 from watcher.events.sources import sources_of
 from watcher.leader import NAME
 from watcher.settings import WatcherSettings
-from worker.runtime.startup import CannotStart, ListResult, try_list, until_answered
+from worker.runtime.startup import CannotStart, ListResult, retry_transient_errors, try_list
 from workflows.api.kinds import LEASE, SECRET, Kind
 from workflows.declaration.kind import Registry
 from workflows.reconcile.settings import install_command
@@ -55,7 +55,7 @@ async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: R
 async def _list_with_retries(cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str]) -> ListResult:
     """Repeats `try_list` until the cluster answers. Raises `CannotStart` if the cluster cannot be used."""
     try:
-        return await until_answered(partial(try_list, cluster, kind, namespace, labels))
+        return await retry_transient_errors(partial(try_list, cluster, kind, namespace, labels))
     except ClusterError as error:
         raise _unusable_cluster_error(error) from None
 
@@ -74,7 +74,7 @@ def _log_missing_kind(kind: Kind) -> None:
 
 async def _check_lease(cluster: Cluster, settings: WatcherSettings) -> None:
     try:
-        await until_answered(partial(cluster.get, LEASE, settings.operator_namespace, NAME))
+        await retry_transient_errors(partial(cluster.get, LEASE, settings.operator_namespace, NAME))
     except ClusterError as error:
         if error.status == 403:
             raise CannotStart(

@@ -23,7 +23,7 @@ def main(
     # Register the ControlPlane workflow even if no namespace is configured, so that the workflows of previously managed
     # ControlPlanes can finish.
     served = served_kinds(settings.plane_namespaces, rotations=settings.serves_rotations)
-    start.leave(run(settings, registry or served))
+    start.exit_process(run(settings, registry or served))
 
 
 if __name__ == "__main__":

@@ -16,7 +16,7 @@ from typing import Any
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from worker.runtime import installation
-from worker.runtime.startup import CannotStart, is_served, until_answered
+from worker.runtime.startup import CannotStart, has_crd, retry_transient_errors
 from worker.settings import WorkerSettings
 from workflows.api.kinds import (
     CERTIFICATE,
@@ -64,7 +64,7 @@ async def _wait_for_cluster(cluster: Cluster, settings: WorkerSettings, patience
     """Waits up to `patience` seconds for an API server that is still starting."""
     request = partial(cluster.get, LEASE, settings.reference_namespace, REFERENCE_LEASE)
     try:
-        await until_answered(request, patience=patience, pause=_POLL_SECONDS, longest_pause=_POLL_SECONDS)
+        await retry_transient_errors(request, patience=patience, pause=_POLL_SECONDS, longest_pause=_POLL_SECONDS)
     except ClusterError as error:
         where = f"the kubeconfig {settings.kubeconfig}" if settings.kubeconfig else "the pod's ServiceAccount"
         if error.status == 403:
@@ -81,7 +81,7 @@ async def _describe_missing_crds(cluster: Cluster, kinds: Sequence[Kind], namesp
     missing = []
     for kind in kinds:
         try:
-            if not await is_served(cluster, kind, namespace):
+            if not await has_crd(cluster, kind, namespace):
                 missing.append(f"{kind.kind} ({kind.api_version})")
         except ClusterError as error:
             if error.status == 403:
@@ -97,7 +97,7 @@ def _permission_error(kind: Kind, error: ClusterError) -> CannotStart:
 
 async def _check_cobaltcore_stopped(cluster: Cluster, namespace: str) -> None:
     """Raises CannotStart if CobaltCore is renewing its Lease."""
-    holder, renewed = await renewal(cluster, namespace, REFERENCE_LEASE)
+    holder, renewed = await observe_lease_renewal(cluster, namespace, REFERENCE_LEASE)
     if renewed:
         raise CannotStart(
             f"CobaltCore is running: {holder} is renewing the Lease {namespace}/{REFERENCE_LEASE}, and the two"
@@ -106,7 +106,9 @@ async def _check_cobaltcore_stopped(cluster: Cluster, namespace: str) -> None:
         )
 
 
-async def wait_for_end_of_run(cluster: Cluster, settings: WorkerSettings, waiting: Callable[[str], None]) -> None:
+async def wait_for_standalone_handover(
+    cluster: Cluster, settings: WorkerSettings, waiting: Callable[[str], None]
+) -> None:
     """Waits while the watcher's Lease belongs to a `c5c3-orders run`, and calls `waiting` with the reason.
 
     It also waits if that `run` has stopped, because it can start again until our watcher has taken the Lease.
@@ -119,7 +121,7 @@ async def wait_for_end_of_run(cluster: Cluster, settings: WorkerSettings, waitin
     )
     read = partial(installation.read, cluster, settings.operator_namespace)
     for attempt in itertools.count():
-        serving = await until_answered(read, pause=_POLL_SECONDS, longest_pause=_POLL_SECONDS)
+        serving = await retry_transient_errors(read, pause=_POLL_SECONDS, longest_pause=_POLL_SECONDS)
         if serving is None or not serving.is_run:
             return
         waiting(why)
@@ -128,7 +130,7 @@ async def wait_for_end_of_run(cluster: Cluster, settings: WorkerSettings, waitin
         await asyncio.sleep(_POLL_SECONDS)
 
 
-async def renewal(cluster: Cluster, namespace: str, name: str) -> tuple[str, bool]:
+async def observe_lease_renewal(cluster: Cluster, namespace: str, name: str) -> tuple[str, bool]:
     """Returns the holder of the named Lease, and whether the Lease was renewed while this call polled it.
 
     The call takes ten seconds if the holder has stopped.

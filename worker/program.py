@@ -25,7 +25,7 @@ from activities.clients.kube.clusters import BadKubeconfig, Clusters, connect_ma
 from activities.clients.openbao.sessions import OpenBao
 from activities.step.options import StepOptions
 from worker import assembly, health, versions
-from worker.checks import check_cluster, wait_for_end_of_run
+from worker.checks import check_cluster, wait_for_standalone_handover
 from worker.runtime import temporal
 from worker.runtime.startup import CannotStart, StopRequested, on_stop_signal, unless_stopped
 from worker.runtime.telemetry import providers as telemetry
@@ -82,7 +82,7 @@ async def _serve(
         stack.push_async_callback(clusters.close)
         await unless_stopped(stop, check_cluster(clusters.management, settings, registry))
 
-        await unless_stopped(stop, wait_for_end_of_run(clusters.management, settings, readiness.set_step))
+        await unless_stopped(stop, wait_for_standalone_handover(clusters.management, settings, readiness.set_step))
         await serve(settings, registry, providers, clusters, readiness, stop)
 
 
@@ -106,7 +106,7 @@ async def serve(
 
         openbao = OpenBao(settings.service_account_token_file)
         options = _step_options(settings)
-        activities = assembly.activities_over(clusters, openbao, registry, options=options)
+        activities = assembly.build_activities(clusters, openbao, registry, options=options)
         worker = assembly.build(client, settings, [*registry.workflows, LockoutRun], activities)
         polling = health.PollerCheck(worker, identity)
 
@@ -119,7 +119,7 @@ async def serve(
         gc.collect()
         gc.freeze()
         for work in _background_work(settings, client, worker):
-            await stack.enter_async_context(temporal.beside(work))
+            await stack.enter_async_context(temporal.run_in_background(work))
         _log.info("serving orders from task queue %s as %s", settings.task_queue, identity)
         await _until_stopped(worker, stop, settings.graceful_shutdown_seconds)
 
@@ -132,7 +132,7 @@ def _background_work(settings: WorkerSettings, client: Client, worker: Worker) -
 
     work = [temporal.follow_credentials(settings, client, use)]
     if settings.deployment_name and settings.build_id:
-        work.append(versions.follow(lambda: worker.client, settings.deployment_name, settings.build_id))
+        work.append(versions.log_routing_changes(lambda: worker.client, settings.deployment_name, settings.build_id))
     return work
 
 

@@ -22,7 +22,7 @@ _POLL_SECONDS = 30.0
 _FIRST_POLL_SECONDS = 3.0
 
 
-async def follow(client: Callable[[], Client], deployment: str, build: str) -> None:
+async def log_routing_changes(client: Callable[[], Client], deployment: str, build: str) -> None:
     """Logs whenever this worker version starts or stops getting orders. `client` returns the current client."""
     logged = ""
     served = False
@@ -30,7 +30,7 @@ async def follow(client: Callable[[], Client], deployment: str, build: str) -> N
     while True:
         await asyncio.sleep(pause)
         try:
-            level, message = await _routing(client(), deployment, build, served)
+            level, message = await _describe_routing(client(), deployment, build, served)
         except RPCError as error:
             if error.status in (RPCStatusCode.UNIMPLEMENTED, RPCStatusCode.PERMISSION_DENIED):
                 _log.warning("Temporal does not report which worker version is current: %s", error.message)
@@ -47,7 +47,7 @@ async def follow(client: Callable[[], Client], deployment: str, build: str) -> N
         pause = _POLL_SECONDS
 
 
-async def _routing(client: Client, deployment: str, build: str, served: bool) -> tuple[int, str]:
+async def _describe_routing(client: Client, deployment: str, build: str, served: bool) -> tuple[int, str]:
     answer = await client.workflow_service.describe_worker_deployment(
         DescribeWorkerDeploymentRequest(namespace=client.namespace, deployment_name=deployment),
         timeout=timedelta(seconds=10),

@@ -16,7 +16,7 @@ _MFD_CLOEXEC = 1
 
 
 @contextmanager
-def nameless(content: bytes) -> Iterator[str]:
+def anonymous_file(content: bytes) -> Iterator[str]:
     """Yields the path of an in-memory file with this content. Outside Linux it is a private temporary file."""
     if sys.platform == "linux":
         number = _memfd()

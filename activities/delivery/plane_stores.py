@@ -15,14 +15,14 @@ from functools import partial
 from activities.clients.errors import ClusterError
 from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
-from workflows.api.controlplane import ControlPlane, allowed_namespaces, narrowed
+from workflows.api.controlplane import ControlPlane, allowed_namespaces, with_namespace_lists
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.tenant_store import MISSING_STORES
 from workflows.children.removal import RemovalDecision
-from workflows.children.state import as_declared, decide_declared, foreign_or_deleting, writes_of
-from workflows.reconcile.concurrency import side_by_side
+from workflows.children.state import decide_against_manifest, foreign_or_deleting, matches_manifest, writes_of
+from workflows.reconcile.concurrency import run_concurrently
 from workflows.reconcile.decision import Decision, Write, WriteOperation, write
-from workflows.reconcile.observed import Body, ObjectKey, Observed, child_of
+from workflows.reconcile.observed import Body, ObjectKey, Observed, parse_child
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS
 
 _AT_ONCE = 8
@@ -55,7 +55,7 @@ async def with_allowed_namespaces(ctx: StepContext) -> ControlPlane:
     """Reads the ControlPlane again for `allowedNamespaces`, which a step's input omits to keep histories small."""
     meta = ctx.plane.metadata
     raw = await ctx.management.reads.since_scheduled(CONTROL_PLANE, meta.namespace, meta.name)
-    return narrowed(ctx.plane, (), allowed_namespaces(raw["spec"]) if raw else ())
+    return with_namespace_lists(ctx.plane, (), allowed_namespaces(raw["spec"]) if raw else ())
 
 
 async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> MissingStores:
@@ -90,8 +90,8 @@ async def _objects_to_write(ctx: StepContext, wanted: Sequence[Body]) -> list[Bo
                     key = ObjectKey(kind, raw["metadata"]["namespace"], name)
                     if key not in due:
                         continue
-                    child = child_of(kind, raw)
-                    if foreign_or_deleting(child, marks) or as_declared(child, due[key]):
+                    child = parse_child(kind, raw)
+                    if foreign_or_deleting(child, marks) or matches_manifest(child, due[key]):
                         del due[key]
     return list(due.values())
 
@@ -117,7 +117,7 @@ async def _write_pending_stores(ctx: StepContext, guard: WriteGuard, pending: di
                     raise
                 errors[namespace] = str(error)
 
-    await side_by_side(*(work() for _ in range(_AT_ONCE)))
+    await run_concurrently(*(work() for _ in range(_AT_ONCE)))
     return errors
 
 
@@ -130,7 +130,7 @@ async def _write_store(ctx: StepContext, bodies: Sequence[Body]) -> None:
 
 def _decide_store(ctx: StepContext, bodies: Sequence[Body], seen: Observed) -> RemovalDecision:
     """Returns the writes that create or update a store's objects. Objects of another owner are left alone."""
-    return RemovalDecision(writes=writes_of([decide_declared(body, ctx.marks, seen) for body in bodies]))
+    return RemovalDecision(writes=writes_of([decide_against_manifest(body, ctx.marks, seen) for body in bodies]))
 
 
 def _describe_missing_stores(pending: int, errors: dict[str, str]) -> str:

@@ -9,8 +9,8 @@ from temporalio.exceptions import ApplicationError
 from activities.step.context import StepContext
 from workflows.api.kinds import Kind
 from workflows.children.manifests import REQUESTED, REVOKED
-from workflows.children.manifests import generation as number_in
-from workflows.reconcile.observed import child_of
+from workflows.children.manifests import parse_generation as number_in
+from workflows.reconcile.observed import parse_child
 
 _log = logging.getLogger(__name__)
 
@@ -23,7 +23,7 @@ async def request_generation(ctx: StepContext, kind: Kind, suffix: str, generati
     namespace = ctx.plane.namespace
     name = ctx.children.name(suffix)
     raw = await ctx.management.get(kind, namespace, name)
-    live = child_of(kind, raw) if raw else None
+    live = parse_child(kind, raw) if raw else None
     if live is None or not ctx.marks.own(live.metadata):
         raise ApplicationError(f"the order has no {kind.kind} {namespace}/{name}", type="NoChild", non_retryable=True)
     # The annotations only increase, so a late retry cannot undo a newer request.

@@ -17,13 +17,13 @@ from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET, SECRET_STORE, STORE_KINDS
-from workflows.api.meta import find, is_true
+from workflows.api.meta import find_condition, is_condition_true
 from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE
 from workflows.children.removal import RemovalDecision
 from workflows.delivery.removal import EXTERNAL_SECRETS, PUSHES, STORE_GRACE, overdue_pushes
-from workflows.delivery.store import credentials_of, describe_deleted, describe_recheck, release
+from workflows.delivery.store import credentials_of, describe_deleted, describe_recheck, unblock_store_deletion
 from workflows.reconcile import settings
-from workflows.reconcile.observed import Observed, child_of, reference
+from workflows.reconcile.observed import Observed, parse_child, reference
 
 
 async def store_fault(ctx: StepContext, namespace: str) -> str:
@@ -42,9 +42,9 @@ async def store_fault(ctx: StepContext, namespace: str) -> str:
     # Check for deletion before readiness, because External Secrets stops updating the status of a terminating store.
     if store.deleting:
         return f"{named} {describe_deleted(store)}"
-    if is_true(store.status.conditions, "Ready"):
+    if is_condition_true(store.status.conditions, "Ready"):
         return ""
-    ready = find(store.status.conditions, "Ready")
+    ready = find_condition(store.status.conditions, "Ready")
     if ready is None:
         return f"{named} is not ready (External Secrets has not reported on it yet)."
     fault = f"{named} is not ready (External Secrets: {ready.reason}: {ready.message})."
@@ -73,7 +73,7 @@ async def is_being_deleted(ctx: StepContext, namespace: str) -> bool:
     return store is not None and store.deleting
 
 
-async def release_or_wake(ctx: StepContext, namespace: str) -> None:
+async def help_store_recover(ctx: StepContext, namespace: str) -> None:
     """Helps the ControlPlane's secret store in this namespace to become usable again.
 
     If the store is being deleted, the order's PushSecret stops blocking that deletion. If it is failing, External
@@ -99,7 +99,7 @@ async def _read_store(ctx: StepContext, namespace: str) -> Child | None:
     if kind is None:
         return None
     raw = await ctx.management.reads.since_scheduled(kind, namespace if kind is SECRET_STORE else None, ref["name"])
-    return child_of(kind, raw) if raw else None
+    return parse_child(kind, raw) if raw else None
 
 
 def _is_own_store(ctx: StepContext, store: Child) -> bool:
@@ -120,7 +120,7 @@ async def _unblock_store_deletion(ctx: StepContext, namespace: str) -> None:
         push = seen.of(body)
         if push is None or not ctx.marks.own(push.metadata):
             return RemovalDecision()
-        return RemovalDecision(writes=release(push))
+        return RemovalDecision(writes=unblock_store_deletion(push))
 
     async with await ctx.projection() as projection:
         await projection.get(body)
@@ -145,7 +145,7 @@ async def _trigger_store_recheck(ctx: StepContext, store: Child) -> None:
 
 
 @implements(PUSHES)
-async def find_stranded(ctx: StepContext, projection: Projection) -> None:
+async def mark_stranded_push_secrets(ctx: StepContext, projection: Projection) -> None:
     """Marks the order's deleted PushSecrets whose copy in OpenBao can no longer be deleted."""
     # Without the ControlPlane this check is not repeated, so skip the grace period in which the store could return.
     last = ctx.plane_is_gone

@@ -6,7 +6,7 @@ from functools import partial
 
 from activities.delivery.backup import with_password
 from activities.keystone import credentials
-from activities.keystone.removal import read_joined
+from activities.keystone.removal import read_assignment_references
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.kinds import (
@@ -55,7 +55,7 @@ async def withdraw_roles(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
         return nothing_to_do()
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, {KORC_ROLE_ASSIGNMENT, KORC_ROLE, proof_kind(ctx.plane)})
-        await read_joined(ctx, projection)
+        await read_assignment_references(ctx, projection)
         return await projection.drive(partial(grants.decide_roles, ctx.children))
 
 
@@ -67,7 +67,7 @@ async def revoke_credentials(ctx: StepContext, lockout: Lockout) -> LockoutProgr
     """
     async with await ctx.projection() as projection:
         await credentials.read(ctx, projection)
-        await projection.drive(partial(grants.decide_request, ctx.children))
+        await projection.drive(partial(grants.mark_credentials_revoked, ctx.children))
         progress = await projection.drive(partial(grants.decide_credentials, ctx.children))
         if not progress.linger:
             await projection.drive(partial(grants.decide_secrets, ctx.children))

@@ -29,19 +29,20 @@ class ClientEndpoint:
 
     def additional(self, login: Values) -> Values:
         """Returns the keys that the Secret has beside the login, such as other formats of it."""
-        return formats.additional(self.cloud, login, self.block, self.authority)
+        return formats.additional_secret_values(self.cloud, login, self.block, self.authority)
 
 
 async def read_secret(ctx: StepContext, children: Manifests, suffix: str, key: str) -> str:
     """Reads a password or an application credential's secret from a child Secret, as `read_value` does.
 
-    A `clouds.yaml` also needs Keystone's CA, so that is fetched concurrently, and `authority_of` then sends no request.
+    A `clouds.yaml` also needs Keystone's CA, so that is fetched concurrently, and `read_keystone_ca` then sends no
+    request.
     """
-    secret, _ = await asyncio.gather(read_value(ctx, children, suffix, key), authority_of(ctx))
+    secret, _ = await asyncio.gather(read_value(ctx, children, suffix, key), read_keystone_ca(ctx))
     return secret
 
 
-async def consumer_of(
+async def read_client_endpoint(
     ctx: StepContext, block: LoginSecretSpec | None, secret: str, source_namespace: str
 ) -> ClientEndpoint:
     """Reads how the order's clients reach Keystone.
@@ -62,7 +63,7 @@ async def consumer_of(
     return ClientEndpoint(cloud, block, authority)
 
 
-async def authority_of(ctx: StepContext) -> str | None:
+async def read_keystone_ca(ctx: StepContext) -> str | None:
     """Returns Keystone's own CA certificate, from the plane's bundle or else from K-ORC's Secret.
 
     The result is empty if Keystone needs none, and None while the Secret that should have it is missing.
@@ -81,7 +82,7 @@ async def authority_of(ctx: StepContext) -> str | None:
 
 async def _ca_to_deliver(ctx: StepContext) -> str:
     """Returns the CA certificate to deliver. While the plane's is missing, the delivered Secret keeps its own."""
-    authority = await authority_of(ctx)
+    authority = await read_keystone_ca(ctx)
     if authority is not None:
         return authority
     ref = ctx.inputs.ref

@@ -35,5 +35,5 @@ async def ask_keystone(ctx: StepContext, request: InspectionInput) -> Inspection
                 await projection.list(ctx.plane.namespace, {LEASE})
             await projection.drive(partial(inquiry.final_writes, reply))
             if state.id:
-                state = decide.closed(state, reply, projection.seen.now)
+                state = decide.finish_inspection(state, reply, projection.seen.now)
         return InspectionResult(verdicts=inquiry.verdicts(state, projection.seen), state=state)

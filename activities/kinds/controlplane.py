@@ -10,17 +10,17 @@ from functools import partial
 
 from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import Object
-from activities.clients.openbao.stores import stored_bao
+from activities.clients.openbao.stores import openbao_address_in_store
 from activities.delivery import plane_stores
 from activities.delivery.backup import fingerprints, text_of, with_values
-from activities.keystone.logins import authority_of
+from activities.keystone.logins import read_keystone_ca
 from activities.projection import claims
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api import probed_login
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, MARIADB, SECRET
-from workflows.api.meta import Condition, Meta, find
+from workflows.api.meta import Condition, Meta, find_condition
 from workflows.api.openbao import CLIENT, CLIENT_KEYS, OpenBaoAddress
 from workflows.children.manifests import Manifests
 from workflows.controlplane import database, decide, eligibility, kind, logins, manifests, probe, reasons
@@ -55,21 +55,21 @@ async def probe_plane(ctx: StepContext) -> Decision:
     bundle = await _read_ca_bundle(ctx)
     if fault := logins.check_source(ctx.plane, source, bundle):
         return await _report_unusable_credential(ctx, fault)
-    values = logins.values_of(ctx.plane, source, bundle)
+    values = logins.build_secret_values(ctx.plane, source, bundle)
 
     async with await ctx.projection(fill=partial(_fill_secret, children, values)) as projection:
         await projection.list(ctx.plane.namespace, (SECRET,), contents=True)
         await projection.get_missing(
-            *manifests.korcs_logins(children),
+            *manifests.korc_credential_secrets(children),
             manifests.probe_secret(children, values.digest),
             manifests.probe(children),
             manifests.probe_by_name(children),
-            manifests.record(children),
-            manifests.refusal_record(children),
+            manifests.verified_credential_lease(children),
+            manifests.rejected_credential_lease(children),
             manifests.domain(children),
         )
         probing = await _build_probe_input(ctx, source, values, projection.seen)
-        await _lift_refusal(ctx, probing, projection)
+        await _clear_rejection_record(ctx, probing, projection)
 
         decision = await projection.drive(partial(decide.decide_plane, probing))
         if decision.verdict.status and probe.keystone_id(probing, projection.seen):
@@ -83,12 +83,12 @@ async def check_plane_database(ctx: StepContext) -> Decision:
     """Writes the stores of a plane without a Keystone, and checks that OpenBao reaches its MariaDB."""
     condition = reasons.DB_CREDENTIALS_READY
     before = _stored_condition(ctx, condition)
-    by_hand = database.set_by_hand(before)
+    by_hand = database.manually_set_verdict(before)
     if running := await _check_cobaltcore_running(ctx, condition):
         return Decision(verdict=by_hand or running)
 
     unwritten = await _write_stores(ctx)
-    verdict = by_hand or database.without_check(ctx.plane, before)
+    verdict = by_hand or database.verdict_without_check(ctx.plane, before)
     if verdict is None:
         return unwritten.added_to(await _check_database(ctx, unwritten.message))
     return unwritten.added_to(Decision(verdict=verdict))
@@ -99,7 +99,7 @@ async def _check_database(ctx: StepContext, unwritten: str) -> Decision:
     plane = ctx.plane
     assert plane.database is not None, "the plane issues credentials"
     neighbours = await ctx.management.list(CONTROL_PLANE, plane.namespace)
-    if duplicate := eligibility.duplicate_database(plane, neighbours["items"]):
+    if duplicate := eligibility.check_duplicate_database(plane, neighbours["items"]):
         return Decision(verdict=duplicate)
 
     server = plane.database.cluster_ref.name
@@ -107,12 +107,12 @@ async def _check_database(ctx: StepContext, unwritten: str) -> Decision:
         return Decision(verdict=database.server_missing(plane, server))
 
     try:
-        bao = await stored_bao(ctx.management, plane.store_ref, plane.namespace)
+        bao = await openbao_address_in_store(ctx.management, plane.store_ref, plane.namespace)
         if bao is None:
             return Decision(verdict=database.store_missing(plane, unwritten))
         return await _run_statement(ctx, bao)
     except OpenBaoError as error:
-        return Decision(verdict=database.not_onboarded(plane, str(error)))
+        return Decision(verdict=database.not_onboarded_verdict(plane, str(error)))
 
 
 async def _run_statement(ctx: StepContext, bao: OpenBaoAddress) -> Decision:
@@ -126,37 +126,37 @@ async def _run_statement(ctx: StepContext, bao: OpenBaoAddress) -> Decision:
     if not issued.verdict.status:
         return issued
     if ctx.inputs.order.paused:
-        return Decision(verdict=database.unchecked_while_paused())
+        return Decision(verdict=database.paused_verdict())
 
     secret = await ctx.management.get(SECRET, plane.namespace, CLIENT)
     pair = {key: text_of(secret, key).encode() for key in CLIENT_KEYS}
     async with ctx.openbao.session(bao, pair, time.monotonic() + _OPENBAO_SECONDS) as session:
-        await session.run(*database.checking_role(plane))
-    return Decision(verdict=database.onboarded(plane))
+        await session.run(*database.connection_test_role(plane))
+    return Decision(verdict=database.onboarded_verdict(plane))
 
 
 async def _check_conflicts(ctx: StepContext) -> Verdict | None:
     if running := await _check_cobaltcore_running(ctx, reasons.ADMIN_CREDENTIAL_READY):
         return running
     neighbours = await ctx.management.list(CONTROL_PLANE, ctx.plane.namespace)
-    return eligibility.duplicate(ctx.plane, neighbours["items"])
+    return eligibility.check_duplicate_plane(ctx.plane, neighbours["items"])
 
 
 async def _check_cobaltcore_running(ctx: StepContext, condition: str) -> Verdict | None:
     lease = await ctx.management.get(LEASE, ctx.options.reference_namespace, REFERENCE_LEASE)
-    return eligibility.reference_running(condition, lease, datetime.now(UTC))
+    return eligibility.check_cobaltcore_running(condition, lease, datetime.now(UTC))
 
 
 def _stored_condition(ctx: StepContext, type_: str) -> Condition | None:
     """Returns a condition of the plane with its message, which `ctx.plane` leaves out."""
     conditions = tuple(map(Condition.model_validate, ctx.inputs.order.status.get("conditions") or ()))
-    return find(conditions, type_)
+    return find_condition(conditions, type_)
 
 
 async def _read_credential_source(ctx: StepContext) -> logins.LoginSource:
     """Reads the Secret that the login comes from, which is usually the one that `passwordSecretRef` names."""
     plane = ctx.plane
-    if not logins.has_whole_file(plane):
+    if not logins.uses_clouds_yaml(plane):
         korcs = await ctx.management.get(SECRET, plane.namespace, plane.managed_cred_ref["secretName"])
         if korcs is not None and not ctx.marks.own(Meta.model_validate(korcs["metadata"])):
             # K-ORC's Secret was not created by this operator, so it takes precedence over `passwordSecretRef`.
@@ -168,7 +168,7 @@ async def _read_credential_source(ctx: StepContext) -> logins.LoginSource:
     name, key = logins.password_ref(plane)
     secret = await ctx.management.get(SECRET, plane.namespace, name)
     uid = secret["metadata"]["uid"] if secret else ""
-    authority = text_of(secret, CACERT) if logins.has_whole_file(plane) else ""
+    authority = text_of(secret, CACERT) if logins.uses_clouds_yaml(plane) else ""
     return logins.LoginSource(uid=uid, text=text_of(secret, key), authority=authority)
 
 
@@ -177,7 +177,7 @@ async def _read_ca_bundle(ctx: StepContext) -> str:
     _, bundle = ctx.plane.keystone_bundle
     if not bundle.name:
         return ""
-    authority = await authority_of(ctx)
+    authority = await read_keystone_ca(ctx)
     return authority or ""
 
 
@@ -221,12 +221,12 @@ async def _has_children(ctx: StepContext) -> bool:
     return False
 
 
-async def _lift_refusal(ctx: StepContext, probing: AdminProbeInput, projection: Projection) -> None:
+async def _clear_rejection_record(ctx: StepContext, probing: AdminProbeInput, projection: Projection) -> None:
     """Deletes the record of a refused login once the login has changed, or after a `resync`, so that it is probed."""
-    refusal = manifests.refusal_record(ctx.children)
+    refusal = manifests.rejected_credential_lease(ctx.children)
     if ctx.guard is None or projection.seen.of(refusal) is None:
         return
-    if probe.is_refused(probing, projection.seen) and not ctx.inputs.resync:
+    if probe.is_credential_rejected(probing, projection.seen) and not ctx.inputs.resync:
         return
     await ctx.guard.check()
     await claims.drop(ctx.management, ctx.plane.namespace, ctx.marks.labels, keep=(probed_login.lease_name(ctx.plane),))

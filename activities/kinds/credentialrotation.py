@@ -29,7 +29,7 @@ from workflows.credentialrotation.decide import decide
 from workflows.credentialrotation.targets import RotationTarget, false_verdict
 from workflows.delivery.overlap import CREDENTIAL
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import ObjectKey, Observed, child_of
+from workflows.reconcile.observed import ObjectKey, Observed, parse_child
 from workflows.reconcile.order import OrderRef, plane_of
 from workflows.reconcile.payloads import ObservedOrder, StepInput
 from workflows.reconcile.times import rfc3339
@@ -115,7 +115,7 @@ async def _admin_credential(ctx: StepContext) -> _RotatableCredential | Verdict:
     served = CONTROL_PLANE.kind in registry.resources and registry.serves(CONTROL_PLANE.kind, listed[0])
     live = await _read_child(ctx, KORC_APPLICATION_CREDENTIAL, namespace, targets.admin_credential_name(plane))
     return _RotatableCredential(
-        targets.admin_credential(plane, live, served=served), partial(_request_admin_credential, ctx, live)
+        targets.admin_credential_target(plane, live, served=served), partial(_request_admin_credential, ctx, live)
     )
 
 
@@ -160,7 +160,7 @@ async def _read_account_credential(ctx: StepContext, name: str) -> _RotatableCre
     credentials = (
         {} if targets.delivers_password(service) else await _read_application_credentials(ctx, Manifests(marks, plane))
     )
-    target = targets.account(service, plane, marks, user, credentials)
+    target = targets.account_target(service, plane, marks, user, credentials)
     if isinstance(target, Verdict):
         return target
     return _RotatableCredential(target, partial(ctx.kinds.request_rotation, ctx, inputs, int(target.current or 0)))
@@ -171,13 +171,15 @@ async def _read_application_credentials(ctx: StepContext, children: Manifests) -
     resource = KORC_APPLICATION_CREDENTIAL
     namespace = children.plane.namespace
     listed = await ctx.management.list(resource, namespace, labels=children.marks.labels)
-    live = {ObjectKey(resource, namespace, raw["metadata"]["name"]): child_of(resource, raw) for raw in listed["items"]}
+    live = {
+        ObjectKey(resource, namespace, raw["metadata"]["name"]): parse_child(resource, raw) for raw in listed["items"]
+    }
     return children.generations(resource, CREDENTIAL, Observed(children=live, now=datetime.now(UTC)))
 
 
 async def _read_child(ctx: StepContext, resource: Kind, namespace: str, name: str) -> Child | None:
     raw = await ctx.management.get(resource, namespace, name)
-    return child_of(resource, raw) if raw else None
+    return parse_child(resource, raw) if raw else None
 
 
 async def _record_event(ctx: StepContext, reason: str, message: str) -> None:

@@ -17,13 +17,22 @@ from activities.lockout.passes import LockoutPassRunner
 from activities.orders.cluster_names import ClusterNames
 from activities.orders.planes import plane_of_tenant
 from activities.projection.errors import StepObsolete
-from activities.step.errors import at_boundary
+from activities.step.errors import as_application_errors
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, LEASE
-from workflows.api.lockout import INTACT, PROJECTS, REPORT, UNREADY, Lockout, LockoutPhase, LockoutReport, shortened
+from workflows.api.lockout import (
+    INTACT,
+    PROJECTS,
+    REPORT,
+    UNREADY,
+    Lockout,
+    LockoutPhase,
+    LockoutReport,
+    truncate_report_message,
+)
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind, Registry
-from workflows.keystone.membership import granted
+from workflows.keystone.membership import granted_assignments
 from workflows.lockout import contract, decide
 from workflows.lockout.contract import LeaseRef, NextPass
 from workflows.lockout.decide import Tenant, TenantOrder
@@ -48,13 +57,13 @@ class LockoutEnforcer:
     @activity.defn(name=contract.ACTIVITY)
     async def enforce(self, lease: LeaseRef) -> NextPass:
         """Runs one pass, writes its report on the lockout's Lease, and returns when the next pass is due."""
-        with at_boundary():
+        with as_application_errors():
             management = self._clusters.management
             live = await management.get(LEASE, lease.namespace, lease.name)
             lockout = Lockout.of(live) if live else None
             if lockout is None:
                 return NextPass()
-            report = decide.begun(lockout, datetime.now(UTC))
+            report = decide.starting_report(lockout, datetime.now(UTC))
             if decide.is_expired(report, datetime.now(UTC)):
                 # Delete only this version of the Lease, because the CLI may have just written a new request to it.
                 await management.delete(LEASE, lease.namespace, lease.name, lockout.uid, lockout.resource_version)
@@ -65,7 +74,7 @@ class LockoutEnforcer:
                 # The request on the Lease has changed during this pass, so start another pass soon.
                 return NextPass(seconds=decide.FIRST_PAUSE)
             except (StepError, BadKubeconfig, UnregisteredCluster) as error:
-                report = report.model_copy(update={"trouble": shortened(str(error))})
+                report = report.model_copy(update={"trouble": truncate_report_message(str(error))})
             except Exception as error:
                 # Report an unexpected error, so that the waiting CLI can show a reason. Omit its
                 # message, which may quote a Secret.
@@ -78,7 +87,7 @@ class LockoutEnforcer:
             if report != lockout.report:
                 await self._annotate(lockout, {REPORT: report.text})
                 _log_progress(lockout, report)
-            return NextPass(seconds=decide.pause(report, datetime.now(UTC)))
+            return NextPass(seconds=decide.seconds_until_next_pass(report, datetime.now(UTC)))
 
     async def _run_current_phase(self, lockout: Lockout, report: LockoutReport) -> LockoutReport:
         """Does the work of the present phase, and returns the next report."""
@@ -86,26 +95,29 @@ class LockoutEnforcer:
             return report
         planes = await self._read_planes(lockout)
         if not planes:
-            return decide.without_plane(lockout, report, datetime.now(UTC))
+            return decide.report_without_plane(lockout, report, datetime.now(UTC))
         tenant = replace(await self._read_tenant(lockout, planes), read_at=datetime.now(UTC))
         if report.phase is LockoutPhase.RESTORING:
             # Clear the list of disabled projects, because the next lockout may reuse this Lease without disabling them.
             if lockout.projects:
                 await self._annotate(lockout, {PROJECTS: ""})
-            return decide.after_restoring(lockout, report, tenant, datetime.now(UTC))
-        intact = decide.intact(lockout, tenant)
+            return decide.report_after_restoring(lockout, report, tenant, datetime.now(UTC))
+        intact = decide.complete_paused_orders(lockout, tenant)
         if lockout.report is None or intact != lockout.intact:
             # Write a report before the pass, which can take a long time. It shows that a worker has started, and makes
             # the watcher signal the orders.
-            recorded = {INTACT: " ".join(sorted(intact)), UNREADY: " ".join(sorted(decide.unready(lockout, tenant)))}
+            recorded = {
+                INTACT: " ".join(sorted(intact)),
+                UNREADY: " ".join(sorted(decide.preexisting_faults(lockout, tenant))),
+            }
             await self._annotate(lockout, {**recorded, REPORT: report.text})
         accesses = await self._passes.run(await self._with_other_names(lockout, tenant), planes)
         if lockout.undo:
-            return decide.after_giving_back(lockout, report, accesses, tenant, datetime.now(UTC))
+            return decide.report_after_enabling(lockout, report, accesses, tenant, datetime.now(UTC))
         projects = decide.disabled_projects(lockout, accesses)
         if projects != lockout.projects:
             await self._annotate(lockout, {PROJECTS: " ".join(sorted(projects))})
-        return decide.after_taking(report, accesses, tenant, datetime.now(UTC))
+        return decide.report_after_revoking(report, accesses, tenant, datetime.now(UTC))
 
     async def _with_other_names(self, lockout: Lockout, tenant: Tenant) -> Lockout:
         """Adds the target cluster's other names, because children keep the name that it had at their creation."""
@@ -172,11 +184,13 @@ async def _orders_of(
         ref = OrderRef(kind=kind.name, cluster=lockout.cluster, namespace=lockout.namespace, name=meta.name)
         plane = planes.get("/".join(plane_of(raw)))
         # Also skip an order whose name is too long, because such an order is never provisioned.
-        if plane is None or meta.deletion_timestamp or gates.order_name(ref):
+        if plane is None or meta.deletion_timestamp or gates.check_order_name(ref):
             continue
         conditions = (raw.get("status") or {}).get("conditions") or ()
         parsed = tuple(map(Condition.model_validate, conditions))
-        orders.append(TenantOrder(kind, ref, plane, meta, raw["spec"], parsed, had_role=bool(granted([raw]))))
+        orders.append(
+            TenantOrder(kind, ref, plane, meta, raw["spec"], parsed, had_role=bool(granted_assignments([raw])))
+        )
     return orders
 
 

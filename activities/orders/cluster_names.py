@@ -20,7 +20,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import LEASE
 from workflows.declaration.kind import Registry
 from workflows.declaration.owners import namespace_label
-from workflows.reconcile.naming import order_named
+from workflows.reconcile.naming import order_from_labels
 from workflows.reconcile.order import OrderRef, holder_of
 from workflows.reconcile.payloads import ObservedOrder
 
@@ -46,7 +46,7 @@ class RegistrationMatch(Enum):
     UNKNOWN = "the other registered cluster did not respond"
 
 
-class AnotherName(Exception):
+class ClaimOwnerUnreachable(Exception):
     """Raised if the children may belong to an order on an unreachable cluster. The message explains the fix."""
 
 
@@ -82,7 +82,7 @@ class ClusterNames:
     ) -> OrderRef:
         """Returns the order's reference, with `made_on` set to the cluster name that its children carry.
 
-        Raises `AnotherName` if the children may belong to another order.
+        Raises `ClaimOwnerUnreachable` if the children may belong to another order.
 
         transfer_claim  also write the cluster's current name into the order's claim
         """
@@ -108,7 +108,7 @@ class ClusterNames:
                 )
 
         # The claim's labels keep the cluster name under which the claim and the children were created.
-        labelled = order_named(ref.kind, lease["metadata"].get("labels") or {})
+        labelled = order_from_labels(ref.kind, lease["metadata"].get("labels") or {})
         return ref.under((labelled or holder).cluster)
 
     async def _read_claim(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> Object | None:
@@ -132,7 +132,7 @@ class ClusterNames:
             labels = namespace_label(kind, namespace)
             for lease in (await self._clusters.management.list(LEASE, plane_namespace, labels=labels))["items"]:
                 holder = holder_of(lease)
-                labelled = order_named(kind.name, lease["metadata"]["labels"])
+                labelled = order_from_labels(kind.name, lease["metadata"]["labels"])
                 if holder and labelled and cluster in (holder.cluster, labelled.cluster):
                     names |= {holder.cluster, labelled.cluster}
         return names - {""}
@@ -141,7 +141,7 @@ class ClusterNames:
         """True if this order may take over a claim that `holder` has under a different cluster name.
 
         It may if that name is no longer registered, no longer covers this namespace, or leads to the same order. Raises
-        `AnotherName` if the cluster of that name does not respond.
+        `ClaimOwnerUnreachable` if the cluster of that name does not respond.
         """
         registrations = await self._registrations()
         other = _find_registration(registrations, holder.cluster)
@@ -150,7 +150,7 @@ class ClusterNames:
             return True
         match = await self._match(own, other, ref, uid)
         if match is RegistrationMatch.UNKNOWN:
-            raise AnotherName(
+            raise ClaimOwnerUnreachable(
                 f"{holder.workflow_id} is recorded as the owner of this order's resource, and cluster"
                 f" {holder.cluster} is unreachable, so the operator makes no changes. If {ref.cluster} is the same"
                 f" cluster under another name, delete the Secret that registers {holder.cluster}."

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from activities.clients.kube.cluster import Object
-from workflows.api.controlplane import PAUSED, is_paused, without_consents
+from workflows.api.controlplane import PAUSED, is_paused, without_namespace_lists
 from workflows.api.kinds import CONTROL_PLANE
-from workflows.api.lockout import Lockout, LockoutPhase, version_of
+from workflows.api.lockout import Lockout, LockoutPhase, spec_version
 from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.api.requests import RESYNC_REQUESTED, ROTATE, ROTATE_NOW
 from workflows.declaration.kind import OrderKind
@@ -23,7 +23,7 @@ def parse_order(raw: Object, finalizer: str, check_every: float) -> ObservedOrde
     spec = raw.get("spec") or {}
     if raw.get("kind") == CONTROL_PLANE.kind:
         # Drop the namespace lists from the spec, because Temporal stores each step's input in the workflow history.
-        spec = without_consents(spec)
+        spec = without_namespace_lists(spec)
     paused = is_paused(meta.get("annotations"))
     return ObservedOrder(
         uid=meta["uid"],
@@ -65,7 +65,7 @@ def with_lifted_pause(admitted: AdmissionResult, lockouts: list[Lockout]) -> Adm
 
     This applies only to a spec that was fully provisioned before, because the pause may be holding back an edit.
     """
-    version = version_of(admitted.order.uid, admitted.order.generation)
+    version = spec_version(admitted.order.uid, admitted.order.generation)
     if not any(lockout.phase is LockoutPhase.RESTORING and version in lockout.intact for lockout in lockouts):
         return admitted
     return admitted.model_copy(update={"order": admitted.order.model_copy(update={"paused": "", "restoring": True})})

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from activities.clients.kube.cluster import Object
 from workflows.api.child import Child
 from workflows.api.kinds import Kind
-from workflows.reconcile.observed import ObjectKey, Observed, child_of
+from workflows.reconcile.observed import ObjectKey, Observed, parse_child
 
 
 class Cache:
@@ -74,7 +74,7 @@ class Cache:
         adds_data = known is not None and known.partial and not partial
         if not (adds_data or self.is_newer(key, raw)):
             return
-        child = child_of(kind, raw, partial=partial)
+        child = parse_child(kind, raw, partial=partial)
         if self._admit is None or self._admit(child):
             self.children[key] = child
             self.changed.set()

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster, Object
-from activities.clients.kube.other_planes import list_beside_planes
+from activities.clients.kube.other_planes import list_in_plane_namespaces
 from activities.projection.cache import Cache
 from workflows.api.kinds import SECRET, Kind
 from workflows.reconcile.observed import ObjectKey
@@ -72,7 +72,7 @@ class Reader:
 
     async def get_beside_planes(self, key: ObjectKey) -> None:
         """Reads the object, and those of the same name in the namespaces of the other planes."""
-        found = await list_beside_planes(self.management, key.kind, key.namespace, name=key.name)
+        found = await list_in_plane_namespaces(self.management, key.kind, key.namespace, name=key.name)
         if not any(raw["metadata"]["namespace"] == key.namespace for raw in found):
             self.cache.record_absent(key)
         for raw in found:

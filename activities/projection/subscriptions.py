@@ -17,7 +17,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.watches import Event
 from activities.projection.reader import Reader, WatchScope
 from workflows.api.kinds import LEASE, SECRET
-from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.concurrency import run_concurrently
 from workflows.reconcile.observed import ObjectKey
 from workflows.reconcile.ownership import OwnershipMarks
 
@@ -68,7 +68,7 @@ class Subscriptions:
         scopes = {self._reader.scope_of(key) for key in own if key.kind not in (SECRET, LEASE)}
         subscribing = [self._subscribe_to_children(scope) for scope in scopes if scope not in self._open]
         subscribing += [self._subscribe_to_secret(key) for key in self._secrets if key not in self._open]
-        await _best_effort_read(side_by_side(*subscribing), until - time.monotonic())
+        await _best_effort_read(run_concurrently(*subscribing), until - time.monotonic())
         if not await slots.wait_for(self.backend, self._cache.changed, until - time.monotonic()):
             return False
         while self._changed_secrets:
@@ -79,7 +79,7 @@ class Subscriptions:
         if scope not in self._reader.since:
             # These children were only read by name, so list them to get a resource version for starting the watch.
             keys = [key for key in self._cache.children if self._reader.scope_of(key) == scope]
-            await side_by_side(*map(self._reader.list, keys))
+            await run_concurrently(*map(self._reader.list, keys))
         self._subscribe(scope)
 
     def _subscribe(self, scope: WatchScope) -> None:

@@ -28,7 +28,7 @@ def with_status(**fields: Any) -> Iterator[None]:
         raise
 
 
-def another_attempt(error: ClusterError) -> bool:
+def will_be_retried(error: ClusterError) -> bool:
     """True if Temporal will retry the activity: the error is transient, and attempts remain."""
     return error.transient and not is_last_attempt()
 
@@ -39,7 +39,7 @@ def is_last_attempt() -> bool:
 
 
 @contextmanager
-def holding_nothing(log: Mapping[str, str]) -> Iterator[None]:
+def best_effort_cleanup(log: Mapping[str, str]) -> Iterator[None]:
     """Keeps an error of one cleanup action from blocking the deletion of an order whose ControlPlane is gone.
 
     There is no later cleanup, so a transient error is raised while attempts remain. Any other `ClusterError` is logged
@@ -48,7 +48,7 @@ def holding_nothing(log: Mapping[str, str]) -> Iterator[None]:
     try:
         yield
     except ClusterError as error:
-        if another_attempt(error):
+        if will_be_retried(error):
             raise
         _log.error(
             "the ControlPlane no longer exists, and some of the order's objects may be left behind: %s",
@@ -58,7 +58,7 @@ def holding_nothing(log: Mapping[str, str]) -> Iterator[None]:
 
 
 @contextmanager
-def at_boundary() -> Iterator[None]:
+def as_application_errors() -> Iterator[None]:
     """Converts an activity's errors to `ApplicationError`s that determine whether Temporal retries.
 
     `from None` keeps the exception chain out of the history, because it may contain secrets.

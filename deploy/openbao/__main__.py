@@ -23,7 +23,7 @@ from collections.abc import Sequence
 from activities.clients import text_files
 from deploy.openbao import connecting
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Reviewer
-from deploy.openbao.kubernetes import Cluster, tenant
+from deploy.openbao.kubernetes import Cluster, read_database_tenant
 from worker.runtime.start import Parser
 from workflows.api.tenant_store import tenant_store
 from workflows.delivery.database_connections import InvalidSetup
@@ -129,7 +129,9 @@ def _configure(bootstrap: Bootstrap, cluster: Cluster, reviewer: Reviewer | None
 
 
 def _database_tenant(bootstrap: Bootstrap, cluster: Cluster, options: argparse.Namespace) -> None:
-    database, password = tenant(cluster, options.namespace, options.plane, options.address, options.server_address)
+    database, password = read_database_tenant(
+        cluster, options.namespace, options.plane, options.address, options.server_address
+    )
     bootstrap.database_tenant(database, password)
     if database.servers and options.address and not options.server_address:
         print(

@@ -12,7 +12,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from activities.clients import text_files
-from activities.clients.keyfile import nameless
+from activities.clients.keyfile import anonymous_file
 from deploy.openbao.bootstrap import BootstrapError, Connection
 from deploy.openbao.kubernetes import Cluster
 
@@ -89,7 +89,7 @@ def _tls_files(options: argparse.Namespace, cluster: Cluster, cleanup: ExitStack
                 read(file, lambda _content: "")
             yield file
         elif data.get(key):
-            yield cleanup.enter_context(nameless(base64.b64decode(data[key])))
+            yield cleanup.enter_context(anonymous_file(base64.b64decode(data[key])))
         else:
             raise BootstrapError(f"Secret {'/'.join(options.tls_secret)} has no {key}: specify --{option} FILE")
 

@@ -17,7 +17,12 @@ from typing import Any
 
 from deploy.openbao.bootstrap import BootstrapError
 from workflows.api.controlplane import ControlPlane
-from workflows.delivery.database_connections import DatabaseTenant, ca_secret_name, managed_database, tenant_of
+from workflows.delivery.database_connections import (
+    DatabaseTenant,
+    build_database_tenant,
+    ca_secret_name,
+    managed_database,
+)
 
 Object = dict[str, Any]
 _SECONDS = 60
@@ -80,7 +85,7 @@ def _local_port(kubectl: subprocess.Popen[str]) -> int:
     raise BootstrapError(f"kubectl port-forward failed: {line.strip()}")
 
 
-def tenant(
+def read_database_tenant(
     cluster: Cluster, namespace: str, name: str, address: str | None, server_addresses: Sequence[str] = ()
 ) -> tuple[DatabaseTenant, str]:
     """The database of a plane and its root password. The addresses override the MariaDB's Service and pods."""
@@ -91,7 +96,7 @@ def tenant(
     password = _root_password(cluster, plane.keystone_namespace, mariadb, spec)
     ca_name = ca_secret_name(database)
     ca_secret = cluster.get("secrets", plane.keystone_namespace, ca_name) if ca_name else None
-    return tenant_of(plane, spec, ca_secret, address, server_addresses), password
+    return build_database_tenant(plane, spec, ca_secret, address, server_addresses), password
 
 
 def _root_password(cluster: Cluster, namespace: str, mariadb: str, spec: Object) -> str:

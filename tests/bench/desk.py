@@ -26,7 +26,7 @@ from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, L
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
 from workflows.keystoneproject import manifests
-from workflows.reconcile.observed import child_of
+from workflows.reconcile.observed import parse_child
 from workflows.reconcile.order import OrderRef
 
 USER = "bench"
@@ -202,7 +202,7 @@ class Desk:
     ) -> Object:
         """Probes, creates the managed child and returns it once it is Available."""
         seen = await self.wrote(probe, labels, sights, _answered)
-        if korc.read_probe(child_of(probe["kind"], seen)) is not korc.ImportResult.ABSENT:
+        if korc.read_probe(parse_child(probe["kind"], seen)) is not korc.ImportResult.ABSENT:
             raise Unexpected(f"what {probe['metadata']['name']} asks for exists already")
         meta = seen["metadata"]
         async with self._writing:
@@ -314,7 +314,7 @@ def ready(order: Object) -> bool:
 
 
 def parsed(found: Object) -> Child:
-    return child_of(KINDS[found["kind"]], found)
+    return parse_child(KINDS[found["kind"]], found)
 
 
 def _answered(probe: Object) -> bool:

@@ -30,7 +30,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
 from workflows.children.manifests import Manifests
 from workflows.delivery.external_secrets import push_spec
-from workflows.keystone.manifests import imported, managed
+from workflows.keystone.manifests import import_manifest, managed_manifest
 from workflows.reconcile.naming import claim_name
 from workflows.reconcile.order import OrderRef, finalizer
 from workflows.registry import REGISTRY
@@ -172,10 +172,19 @@ def _objects(tenant: Tenant, plane: ControlPlane, role: str) -> Iterator[tuple[K
     with_password = {**named, "passwordRef": user.name("password-v1")}
     joins = {"roleRef": grant.name("role"), "userRef": user.name("user"), "projectRef": project.name("project")}
     for body, status in (
-        (managed(project, kinds.KORC_PROJECT, "project", named), {"id": ids["projectID"], "resource": {"name": name}}),
-        (managed(user, kinds.KORC_USER, "user", with_password), {"id": ids["userID"], "resource": {"name": name}}),
-        (imported(grant, kinds.KORC_ROLE, "role", {"name": "member"}), {"id": role, "resource": {"name": "member"}}),
-        (managed(grant, kinds.KORC_ROLE_ASSIGNMENT, "assignment", joins), {"resource": ids}),
+        (
+            managed_manifest(project, kinds.KORC_PROJECT, "project", named),
+            {"id": ids["projectID"], "resource": {"name": name}},
+        ),
+        (
+            managed_manifest(user, kinds.KORC_USER, "user", with_password),
+            {"id": ids["userID"], "resource": {"name": name}},
+        ),
+        (
+            import_manifest(grant, kinds.KORC_ROLE, "role", {"name": "member"}),
+            {"id": role, "resource": {"name": "member"}},
+        ),
+        (managed_manifest(grant, kinds.KORC_ROLE_ASSIGNMENT, "assignment", joins), {"resource": ids}),
     ):
         conditions = [_condition("Available", "True"), _condition("Progressing", "False")]
         yield body["kind"], {**body, "status": {**status, "conditions": conditions}}

@@ -21,7 +21,7 @@ from workflows.api.kinds import (
     PUSH_SECRET,
     SECRET,
 )
-from workflows.api.meta import is_true
+from workflows.api.meta import is_condition_true
 from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.delivering import delivery
@@ -51,9 +51,12 @@ class ServiceDesk(Desk):
     async def _catalog(self, reg: ServiceOrder, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
         catalog = self._declared(reg).catalog
         assert catalog is not None
-        probe, service = manifests.entry(reg, catalog).probe, manifests.entry(reg, catalog).service
+        probe, service = (
+            manifests.catalog_manifests(reg, catalog).probe,
+            manifests.catalog_manifests(reg, catalog).service,
+        )
         await self.gated(probe, service, labels, sights)
-        endpoints = (manifests.entry(reg, catalog).endpoint(each) for each in catalog.endpoints)
+        endpoints = (manifests.catalog_manifests(reg, catalog).endpoint(each) for each in catalog.endpoints)
         await asyncio.gather(*(self.wrote(body, labels, sights, available) for body in endpoints))
 
     async def _account(self, reg: ServiceOrder, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
@@ -78,7 +81,7 @@ class ServiceDesk(Desk):
     ) -> None:
         account = self._declared(reg).account
         assert account is not None
-        login = delivery.login(reg, account, Cloud.of(reg.plane), password)
+        login = delivery.source_secret_values(reg, account, Cloud.of(reg.plane), password)
         source = with_values(delivery.source_secret(reg), login)
         marks = {**source["metadata"], "labels": dict(labels)}
         marks.pop("ownerReferences", None)
@@ -97,7 +100,7 @@ class ServiceDesk(Desk):
             assert catalog is not None
             assert account is not None
             found |= {
-                manifests.entry(reg, catalog).claim,
+                manifests.catalog_manifests(reg, catalog).claim,
                 manifests.user_claim(reg, account),
                 manifests.project_claim(reg, account),
             }
@@ -109,4 +112,4 @@ class ServiceDesk(Desk):
 
 
 def _ready(found: Object) -> bool:
-    return is_true(parsed(found).status.conditions, "Ready")
+    return is_condition_true(parsed(found).status.conditions, "Ready")

@@ -14,7 +14,7 @@ from tests.bench.desk import LABEL, NAMESPACE, PLANE, Desk, Snapshot, available,
 from tests.support.things import project_manifests
 from workflows.api import kinds
 from workflows.api.kinds import Kind
-from workflows.keystone.manifests import imported, managed
+from workflows.keystone.manifests import import_manifest, managed_manifest
 from workflows.keystoneproject import manifests as projects
 from workflows.keystoneuser import manifests as users
 from workflows.logins import clouds, passwords
@@ -68,17 +68,23 @@ class TeamDesk(Desk):
         project, user, _ = await asyncio.gather(
             self.gated(projects.probe(children, name), projects.project(children, name), labels, sights),
             self.gated(users.probe(children, name), users.user(children, name, 1), labels, sights),
-            self.wrote(imported(children, kinds.KORC_ROLE, "role", {"name": "member"}), labels, sights, available),
+            self.wrote(
+                import_manifest(children, kinds.KORC_ROLE, "role", {"name": "member"}), labels, sights, available
+            ),
         )
         joined = {f"{suffix}Ref": children.name(suffix) for suffix in ("role", "user", "project")}
-        login = clouds.login_by_id(clouds.Cloud.of(self.plane), user["status"]["id"], password, project["status"]["id"])
+        login = clouds.clouds_yaml_with_ids(
+            clouds.Cloud.of(self.plane), user["status"]["id"], password, project["status"]["id"]
+        )
         await asyncio.gather(
-            self.wrote(managed(children, kinds.KORC_ROLE_ASSIGNMENT, "assignment", joined), labels, sights, available),
+            self.wrote(
+                managed_manifest(children, kinds.KORC_ROLE_ASSIGNMENT, "assignment", joined), labels, sights, available
+            ),
             secret("login", {clouds.DOCUMENT: login}),
             secret("value", {"value": secrets.token_urlsafe(32)}),
         )
         resource = {"userRef": children.name("user"), "secretRef": children.name("value")}
-        credential = managed(children, kinds.KORC_APPLICATION_CREDENTIAL, "credential", resource)
+        credential = managed_manifest(children, kinds.KORC_APPLICATION_CREDENTIAL, "credential", resource)
         as_user = {"secretName": children.name("login"), "cloudName": self.plane.cloud_name}
         credential["spec"]["cloudCredentialsRef"] = as_user
         await self.wrote(credential, labels, sights, available)

@@ -43,9 +43,9 @@ def everything(reg: ServiceOrder, blocks: tuple[Catalog, Account]) -> list[dict[
     entry, user = blocks
     imported = manifests.domain(reg, user)
     return [
-        manifests.entry(reg, entry).probe,
-        manifests.entry(reg, entry).service,
-        *(manifests.entry(reg, entry).endpoint(each) for each in entry.endpoints),
+        manifests.catalog_manifests(reg, entry).probe,
+        manifests.catalog_manifests(reg, entry).service,
+        *(manifests.catalog_manifests(reg, entry).endpoint(each) for each in entry.endpoints),
         *([imported] if imported else []),
         manifests.project_probe(reg, user),
         manifests.project(reg, user),

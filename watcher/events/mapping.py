@@ -9,7 +9,7 @@ from activities.clients.kube.cluster import Object
 from watcher import changes
 from watcher.index.dependencies import Dependency, Place
 from watcher.index.orders import OrderIndex
-from workflows.api.controlplane import ControlPlane, without_consents
+from workflows.api.controlplane import ControlPlane, without_namespace_lists
 from workflows.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_SERVICE,
@@ -23,7 +23,7 @@ from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE
 from workflows.children.controller import Keeps
 from workflows.declaration.kind import Registry
 from workflows.declaration.plane import AwaitedDependency
-from workflows.reconcile.naming import order_named
+from workflows.reconcile.naming import order_from_labels
 from workflows.reconcile.order import OrderRef, finalizer
 
 Mapper = Callable[[str, Object], Iterable[OrderRef]]
@@ -45,7 +45,7 @@ def never(_: object) -> bool:
     return False
 
 
-def beside_plane_or_order(ref: OrderRef, place: Place, index: OrderIndex) -> bool:
+def in_plane_or_order_namespace(ref: OrderRef, place: Place, index: OrderIndex) -> bool:
     """True if the order can have children in this place: its own namespace, or its ControlPlane's.
 
     True everywhere for an unknown order, so that the children of a deleted order are noticed.
@@ -54,7 +54,7 @@ def beside_plane_or_order(ref: OrderRef, place: Place, index: OrderIndex) -> boo
     return plane is None or place in (("", plane[0]), (ref.cluster, ref.namespace))
 
 
-def beside_keystone(_: OrderRef, place: Place, index: OrderIndex) -> bool:
+def in_keystone_namespace(_: OrderRef, place: Place, index: OrderIndex) -> bool:
     """True in a namespace in which a ControlPlane has its Keystone. The Databases of orders are there."""
     return index.dependencies.has_keystone(*place)
 
@@ -84,7 +84,7 @@ class EventSource:
     kind: Kind
     facts: Callable[[Object], object]
     names: Mapper = no_orders
-    near: Near = beside_plane_or_order
+    near: Near = in_plane_or_order_namespace
     looked_up: Lookup = no_orders
     awaited_by: Lookup = no_orders
     kept: Callable[[str], bool] = never
@@ -109,7 +109,7 @@ class EventSource:
         return self.kind == CONTROL_PLANE and not self.is_order
 
 
-def itself(kind: Kind, serves: Callable[[Object], bool] = lambda _body: True) -> Mapper:
+def by_own_name(kind: Kind, serves: Callable[[Object], bool] = lambda _body: True) -> Mapper:
     """Maps an order's object to its own reference, or to nothing if this installation does not manage it."""
 
     def orders(cluster: str, body: Object) -> Iterable[OrderRef]:
@@ -119,7 +119,7 @@ def itself(kind: Kind, serves: Callable[[Object], bool] = lambda _body: True) ->
     return orders
 
 
-def either(*mappings: Mapper) -> Mapper:
+def combine_mappers(*mappings: Mapper) -> Mapper:
     """Returns a mapping to the orders of all these mappings."""
 
     def orders(cluster: str, body: Object) -> Iterable[OrderRef]:
@@ -136,7 +136,7 @@ def by_labels(kind: Kind, *, at_home: bool = False) -> Mapper:
     """
 
     def orders(_: str, body: Object) -> Iterable[OrderRef]:
-        if ref := order_named(kind.kind, body["metadata"].get("labels") or {}, at_home=at_home):
+        if ref := order_from_labels(kind.kind, body["metadata"].get("labels") or {}, at_home=at_home):
             yield ref
 
     return orders
@@ -178,7 +178,7 @@ def by_plane(_: str, body: Object, index: OrderIndex) -> Iterable[OrderRef]:
 
 def by_awaited_store(_: str, body: Object, index: OrderIndex) -> Iterable[OrderRef]:
     """Maps a secret store that is Ready to the orders that wait for it."""
-    if not changes.delivered(body):
+    if not changes.is_ready_and_live(body):
         return
     for ref in index.orders_waiting_for(AwaitedDependency.STORE):
         plane = index.plane(ref)
@@ -258,7 +258,7 @@ def of_kinds(names: Collection[str], lookup: Lookup) -> Lookup:
 
 def references_of(body: Object, registry: Registry) -> frozenset[Dependency]:
     """Returns the objects that a ControlPlane names and its orders depend on: its store, Secrets and servers."""
-    plane = ControlPlane.model_validate({**body, "spec": without_consents(body.get("spec") or {})})
+    plane = ControlPlane.model_validate({**body, "spec": without_namespace_lists(body.get("spec") or {})})
     named: set[Dependency] = set()
     if store := STORE_KINDS.get(plane.store_ref["kind"]):
         named.add((store, "", plane.namespace if store == SECRET_STORE else "", plane.store_ref["name"]))

@@ -19,11 +19,11 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import ObservedOrder
 
 _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]] = {
-    kinds.KORC_USER: (changes.user, changes.healthy),
-    kinds.PUSH_SECRET: (changes.delivery, changes.delivered),
-    kinds.EXTERNAL_SECRET: (changes.delivery, changes.delivered),
-    kinds.VAULT_DYNAMIC_SECRET: (changes.ready_child, changes.not_deleted),
-    kinds.SECRET: (changes.secret, changes.not_deleted),
+    kinds.KORC_USER: (changes.korc_user_facts, changes.is_korc_child_healthy),
+    kinds.PUSH_SECRET: (changes.secret_sync_facts, changes.is_ready_and_live),
+    kinds.EXTERNAL_SECRET: (changes.secret_sync_facts, changes.is_ready_and_live),
+    kinds.VAULT_DYNAMIC_SECRET: (changes.ready_child_facts, changes.not_deleted),
+    kinds.SECRET: (changes.secret_facts, changes.not_deleted),
 }
 """Overrides by kind of child: a function that returns the fields that count as a change, and a health check."""
 
@@ -32,11 +32,11 @@ def sources_of(registry: Registry) -> tuple[EventSource, ...]:
     """Returns one source for each watched kind: orders, ControlPlanes, their dependencies, and children."""
     return (
         *(_order_source(registry, kind) for kind in registry),
-        EventSource(kinds.CONTROL_PLANE, changes.plane, looked_up=mapping.by_plane, kept=lambda _: True),
+        EventSource(kinds.CONTROL_PLANE, changes.plane_facts, looked_up=mapping.by_plane, kept=lambda _: True),
         *(
             EventSource(
                 store,
-                changes.spec_only,
+                changes.spec_facts,
                 looked_up=mapping.by_store(store),
                 awaited_by=mapping.by_awaited_store,
                 kept=lambda _: True,
@@ -49,15 +49,17 @@ def sources_of(registry: Registry) -> tuple[EventSource, ...]:
 
 
 def _order_source(registry: Registry, kind: OrderKind) -> EventSource:
-    names = mapping.itself(kind.resource, partial(registry.serves, kind.name))
+    names = mapping.by_own_name(kind.resource, partial(registry.serves, kind.name))
     keeps = partial(_keep_predicate, kind)
-    return EventSource(kind.resource, changes.order, names, on_targets=kind.on_targets, is_order=True, keeps=keeps)
+    return EventSource(
+        kind.resource, changes.order_facts, names, on_targets=kind.on_targets, is_order=True, keeps=keeps
+    )
 
 
 def _server_source(registry: Registry, resource: Kind) -> EventSource:
     following = [kind.name for kind in registry if kind.plane and resource in kind.plane.follows]
     lookup = mapping.of_kinds(following, mapping.by_reference(resource))
-    return EventSource(resource, changes.followed, looked_up=lookup, kept=lambda _: True, is_followed=True)
+    return EventSource(resource, changes.server_facts, looked_up=lookup, kept=lambda _: True, is_followed=True)
 
 
 def _keep_predicate(kind: OrderKind, ref: OrderRef, body: Object) -> Keeps | None:
@@ -78,19 +80,23 @@ def _keep_predicate(kind: OrderKind, ref: OrderRef, body: Object) -> Keeps | Non
 def _child_source(registry: Registry, resource: Kind) -> EventSource:
     declared = [(kind, children) for kind in registry for children in kind.children if children.resource == resource]
     default = (
-        (changes.child, changes.healthy) if resource.group == KORC_GROUP else (changes.ready_child, changes.delivered)
+        (changes.korc_child_facts, changes.is_korc_child_healthy)
+        if resource.group == KORC_GROUP
+        else (changes.ready_child_facts, changes.is_ready_and_live)
     )
     facts, healthy = _SPECIAL.get(resource, default)
     beside_keystone = any(children.beside is ChildLocation.KEYSTONE for _, children in declared)
     places = {
-        mapping.beside_keystone if children.beside is ChildLocation.KEYSTONE else mapping.beside_plane_or_order
+        mapping.in_keystone_namespace
+        if children.beside is ChildLocation.KEYSTONE
+        else mapping.in_plane_or_order_namespace
         for _, children in declared
     }
     beside_remote_order = any(kind.on_targets and children.beside is ChildLocation.ORDER for kind, children in declared)
     source = EventSource(
         resource,
         facts,
-        mapping.either(*(mapper for kind, children in declared for mapper in _mappings(kind, children))),
+        mapping.combine_mappers(*(mapper for kind, children in declared for mapper in _mappings(kind, children))),
         near=lambda *where: any(near(*where) for near in places),
         on_targets=beside_keystone or beside_remote_order,
         is_child=True,

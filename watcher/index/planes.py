@@ -12,12 +12,12 @@ from typing import Any
 
 from activities.clients.kube.cluster import Object
 from watcher import changes
-from workflows.api.controlplane import ControlPlane, narrowed
+from workflows.api.controlplane import ControlPlane, with_namespace_lists
 from workflows.api.plane_spec import NamespaceAssignment
 from workflows.api.prefixes import matching_entry_names
 from workflows.api.tenant_store import MISSING_STORES
 from workflows.declaration.kind import OrderKind, Registry
-from workflows.reconcile.gates import admin_credential
+from workflows.reconcile.gates import check_admin_credential
 from workflows.reconcile.order import OrderRef
 
 
@@ -29,7 +29,7 @@ class PlaneViews:
 
     def __init__(self, body: Object, registry: Registry) -> None:
         whole = ControlPlane.model_validate(body).lean()
-        self.plane = plane = narrowed(whole, (), ())
+        self.plane = plane = with_namespace_lists(whole, (), ())
         self._registry = registry
         self._allowed = frozenset(whole.spec.korc.service_registrations.allowed_namespaces)
         self._entries: dict[str, list[Object]] = {}
@@ -70,7 +70,7 @@ class PlaneViews:
     def _order_facts(self, ref: OrderRef) -> object:
         kind = self._registry[ref.kind]
         entries, allowed = self._namespace_entries(ref.namespace)
-        plane = narrowed(self.plane, map(NamespaceAssignment.model_validate, entries), allowed)
+        plane = with_namespace_lists(self.plane, map(NamespaceAssignment.model_validate, entries), allowed)
         # A frozen order reports only why its namespace is not allowed, so other edits of the
         # ControlPlane do not affect it.
         if refusal := kind.consent(ref, plane.key, plane):
@@ -78,7 +78,7 @@ class PlaneViews:
         shared = self._shared[ref.kind, ref.cluster != self.plane.keystone_cluster]
         entry = plane.assignment(ref.namespace, ref.cluster)
         # If the order would be allowed even without a namespace assignment, edits of that assignment do not affect it.
-        needs_entry = kind.consent(ref, plane.key, narrowed(plane, (), allowed)) is not None
+        needs_entry = kind.consent(ref, plane.key, with_namespace_lists(plane, (), allowed)) is not None
         if entry is None or not needs_entry:
             return [shared]
         if kind.plane is not None and kind.plane.reads_roles:
@@ -107,6 +107,6 @@ def _shared(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -
             part = part[parent]
         del part[field]
     # Include the admin credential, so that replacing it signals the orders even if the spec and gates are unchanged.
-    if login and admin_credential in kind.plane.gates:
+    if login and check_admin_credential in kind.plane.gates:
         return [spec, kind.gate(plane), login]
     return [spec, kind.gate(plane)]

@@ -59,7 +59,7 @@ class Registrations:
 
     def _handle_present(self, body: Object) -> None:
         name = body["metadata"]["name"]
-        digest = changes.digest(changes.registration(body))
+        digest = changes.digest(changes.registration_facts(body))
         if self._known.get(name) != digest:
             self._known[name] = digest
             self._dirty.put_nowait(name)

@@ -24,7 +24,7 @@ from activities.clients.kube.connection import SILENT
 from watcher import metrics
 from workflows.api.kinds import Kind
 from workflows.reconcile.poll_intervals import RECENT_SECONDS
-from workflows.reconcile.times import doubled
+from workflows.reconcile.times import exponential_backoff
 
 _log = logging.getLogger(__name__)
 
@@ -220,7 +220,7 @@ class Stream:
 
         Jitter keeps the streams from all reconnecting at the same moment.
         """
-        limit = doubled(self._pace.first_pause, self._trouble.failures, self._pace.longest_pause)
+        limit = exponential_backoff(self._pace.first_pause, self._trouble.failures, self._pace.longest_pause)
         self._trouble.failures += 1
         return random.uniform(0, limit)
 

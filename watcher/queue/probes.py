@@ -109,7 +109,7 @@ class DependencyProbes:
             return await self._is_openbao_available(plane)
         cluster, namespace, name = dependency.location(plane)
         server = await self._clusters[cluster].get(dependency.resource, namespace, name)
-        return server is not None and changes.delivered(server)
+        return server is not None and changes.is_ready_and_live(server)
 
     async def _is_openbao_available(self, plane: ControlPlane) -> bool:
         management = self._clusters[""]
@@ -128,10 +128,12 @@ def _is_openbao_healthy(server: str, pair: Mapping[str, bytes]) -> bool:
     An untrusted certificate counts as available, because only an order's step can repair the trust.
     """
     # Import this module only when it is needed, because it loads hvac, which is slow to import.
-    from activities.clients.openbao.connection import OpenBaoConnection, tls
+    from activities.clients.openbao.connection import OpenBaoConnection, build_tls_context
 
     until = time.monotonic() + _REQUEST_SECONDS
-    connection = OpenBaoConnection(OpenBaoAddress(server=server), tls(pair), "no login", _REQUEST_SECONDS, until)
+    connection = OpenBaoConnection(
+        OpenBaoAddress(server=server), build_tls_context(pair), "no login", _REQUEST_SECONDS, until
+    )
     try:
         connection.ask("GET", "sys/health")
     except OpenBaoError as error:

@@ -23,7 +23,7 @@ from watcher.index.orders import OrderIndex
 from watcher.queue.signals import Signaller, SignalNotAccepted
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY
 from workflows.api.kinds import CONTROL_PLANE
-from workflows.api.meta import find
+from workflows.api.meta import find_condition
 from workflows.keystone import korc
 from workflows.reconcile.order import OrderRef
 
@@ -109,7 +109,7 @@ class PeriodicResyncs:
 
     def _is_admin_rejected(self, plane: Plane) -> bool:
         views = self._index.planes.get(plane)
-        condition = find(views.plane.status.conditions, ADMIN_CREDENTIAL_READY) if views else None
+        condition = find_condition(views.plane.status.conditions, ADMIN_CREDENTIAL_READY) if views else None
         if condition is not None and condition.reason == korc.AUTHENTICATION_FAILED:
             return True
         return any(self._index.plane(ref) == plane for ref in self._index.orders_that_report(changes.ADMIN_REJECTED))

@@ -12,10 +12,10 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from watcher.leader import NAME
 from watcher.standalone.lease import beside_external_message
-from worker.checks import renewal
+from worker.checks import observe_lease_renewal
 from worker.cli import FILES
 from worker.runtime.installation import Installation
-from worker.runtime.startup import CannotStart, ListResult, try_list, until_answered
+from worker.runtime.startup import CannotStart, ListResult, retry_transient_errors, try_list
 from worker.settings import WorkerSettings
 from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE
 from workflows.declaration.kind import Registry
@@ -52,7 +52,7 @@ async def check_prepared(
 async def _wait_for_cluster(cluster: Cluster, namespace: str) -> None:
     request = partial(cluster.get, LEASE, namespace, NAME)
     try:
-        await until_answered(request, patience=_PATIENCE_SECONDS, pause=3, longest_pause=3)
+        await retry_transient_errors(request, patience=_PATIENCE_SECONDS, pause=3, longest_pause=3)
     except ClusterError as error:
         if error.status == 403:
             raise CannotStart(
@@ -86,7 +86,7 @@ class OtherInstallations:
                 raise CannotStart(
                     f"{beside_external_message(lease)}. If that installation was permanently removed, delete its Lease"
                 )
-            holder, renewed = await renewal(self._cluster, namespace, NAME)
+            holder, renewed = await observe_lease_renewal(self._cluster, namespace, NAME)
             if renewed:
                 raise CannotStart(
                     f"{holder} is already reconciling the orders and renewing the Lease {namespace}/{NAME}: stop it,"

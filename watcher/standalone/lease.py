@@ -82,7 +82,7 @@ class SoleLeader(Leader):
         """
         if self._previous is None or Installation.of(self._previous).is_run:
             return 0
-        renewed = times.parsed((self._previous.get("spec") or {}).get("renewTime") or "")
+        renewed = times.parse_rfc3339((self._previous.get("spec") or {}).get("renewTime") or "")
         age = (datetime.now(UTC) - renewed).total_seconds() if renewed else 0
         return max(0, LONGEST_STEP_SECONDS - max(0, age))
 

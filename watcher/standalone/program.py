@@ -32,7 +32,14 @@ from watcher.queue.signals import TemporalSignaller
 from watcher.standalone import startup_warnings
 from watcher.standalone.checks import OtherInstallations, check_prepared
 from watcher.standalone.lease import SoleLeader
-from watcher.standalone.server import HOST, TemporalServer, choose_port, fallen_silent, find_program, shorten_retention
+from watcher.standalone.server import (
+    HOST,
+    TemporalServer,
+    choose_port,
+    find_program,
+    shorten_retention,
+    wait_until_unresponsive,
+)
 from watcher.standalone.settings import HTTP_PORT, RunOptions, RunSettings
 from worker import checks as worker_checks
 from worker import health
@@ -96,7 +103,7 @@ class _StandaloneProcess:
             await self._run_worker(clusters)
         await self._release()
         await asyncio.to_thread(self._telemetry.shutdown)
-        start.leave(code)
+        start.exit_process(code)
 
     async def _start(self) -> Clusters:
         """Starts everything but the worker, and returns the worker's clients."""
@@ -127,7 +134,7 @@ class _StandaloneProcess:
         settings = settings.model_copy(update={"temporal_address": self._server.address})
         self._settings = settings
         client = await temporal.connect(settings, identity=self._identity, runtime=self._telemetry.runtime, wait=False)
-        self._start_part(fallen_silent(client))
+        self._start_part(wait_until_unresponsive(client))
         await temporal.check_search_attributes(client)
         namespace_id = await shorten_retention(client)
         leader.installation = dataclasses.replace(
@@ -210,7 +217,7 @@ class _StandaloneProcess:
     def _fail(self) -> NoReturn:
         if self._server:
             self._server.kill()
-        start.leave(1)
+        start.exit_process(1)
 
     def _request_stop(self) -> None:
         if self._stop.is_set():

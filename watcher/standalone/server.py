@@ -182,7 +182,7 @@ class TemporalServer:
         loop.call_soon_threadsafe(self._ended.set)
 
 
-async def fallen_silent(client: Client) -> str:
+async def wait_until_unresponsive(client: Client) -> str:
     """Waits until the server has answered no request for `SILENT_SECONDS`, and describes that.
 
     The request reads the database, so that a server that only accepts connections does not count as answering.

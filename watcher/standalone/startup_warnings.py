@@ -9,7 +9,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.orders import conditions_of
 from worker.settings import WorkerSettings
 from workflows.api.kinds import CONTROL_PLANE, KORC_ROLE_ASSIGNMENT, STORE_KINDS
-from workflows.controlplane.eligibility import is_servable
+from workflows.controlplane.eligibility import is_manageable
 from workflows.keystone import role_assignment
 
 
@@ -34,7 +34,7 @@ async def warnings(cluster: Cluster, settings: WorkerSettings) -> list[str]:
 def _unserved_planes(planes: list[Object], settings: WorkerSettings) -> str:
     if settings.serve_beside_reference:
         return ""
-    silent = [plane for plane in planes if is_servable(plane) and not conditions_of(plane)]
+    silent = [plane for plane in planes if is_manageable(plane) and not conditions_of(plane)]
     if namespaces := sorted({plane["metadata"]["namespace"] for plane in silent} - settings.plane_namespaces):
         return (
             f"the operator does not manage the ControlPlanes in {', '.join(namespaces)}, so their orders cannot be"

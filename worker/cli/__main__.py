@@ -20,7 +20,7 @@ from worker.cli import FILES, arguments, resolve, verbs
 from worker.cli.manifests.commands import install, new
 from worker.cli.plane.group import plane
 from worker.cli.selftest.command import selftest
-from worker.cli.verbs import PLACE, TIMEOUT, MainGroup, Verb, output
+from worker.cli.verbs import PLACE, TIMEOUT, ClusterCommand, MainGroup, output
 from workflows.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE
 
 PROGRAM = "c5c3-orders"
@@ -48,7 +48,7 @@ def _order_argument(metavar: str, *, required: bool = False) -> Argument:
     return Argument(["args"], nargs=-1, required=required, metavar=metavar, shell_complete=verbs.complete_order)
 
 
-def _list_command(name: str, text: str, *, in_context: bool) -> Verb:
+def _list_command(name: str, text: str, *, in_context: bool) -> ClusterCommand:
     options = [
         _order_argument("[KIND[,KIND]... | ORDER...]"),
         Option(["--kind"], metavar="KIND", shell_complete=verbs.complete_kind, help="Only orders of this kind."),
@@ -61,16 +61,16 @@ def _list_command(name: str, text: str, *, in_context: bool) -> Verb:
         Option(["-w", "--watch", "follow"], is_flag=True, help="After the list, print a line for every change."),
         output("wide", "name"),
     ]
-    return Verb(name, text, options, partial(resolve.listed, in_context=in_context))
+    return ClusterCommand(name, text, options, partial(resolve.list_arguments, in_context=in_context))
 
 
-def _order_command(name: str, text: str, *options: Option, default_kind: str = "") -> Verb:
+def _order_command(name: str, text: str, *options: Option, default_kind: str = "") -> ClusterCommand:
     """Returns a command that acts on one order. All of those take the same arguments."""
     text += f"\n\n{_ORDER}"
     if default_kind:
         text += f" The default KIND is {default_kind}."
     params = [_order_argument("ORDER", required=True), *PLACE, *options, output()]
-    return Verb(name, text, params, partial(resolve.one_order, default_kind))
+    return ClusterCommand(name, text, params, partial(resolve.one_order, default_kind))
 
 
 def _passthrough_command(name: str, package: str, text: str) -> click.Command:
@@ -131,7 +131,7 @@ _FOR_TENANTS = (
     _list_command("get", "Like list, but defaults to the current namespace.", in_context=True),
     _order_command("explain", "Show an order's conditions, suggested fixes, child objects and steps."),
     _order_command("describe", "Alias for explain."),
-    Verb(
+    ClusterCommand(
         "wait",
         f"Wait until orders are Ready or deleted.\n\n{_ORDER} With --all, -A, -l or --plane, you can specify kinds but"
         " not names. -n alone selects all orders in that namespace.",
@@ -143,7 +143,7 @@ _FOR_TENANTS = (
             *_SELECTION,
             Option(
                 ["--for", "goal"],
-                type=arguments.goal,
+                type=arguments.parse_wait_goal,
                 metavar="GOAL",
                 default="ready",
                 help="ready (the default), delete, or condition=TYPE[=False].",
@@ -151,9 +151,9 @@ _FOR_TENANTS = (
             TIMEOUT,
             output(),
         ],
-        resolve.awaited,
+        resolve.wait_arguments,
     ),
-    Verb(
+    ClusterCommand(
         "credentials",
         f"Print one key of an order's Secret, using your own permissions.\n\n{_ORDER} The default KEY is"
         " clouds.yaml for Keystone credentials, transport_url for a RabbitMQVhost, and url for a MariaDBDatabase.",
@@ -186,7 +186,7 @@ _FOR_TENANTS = (
 _FOR_PLATFORM_TEAMS = (
     install,
     plane,
-    Verb(
+    ClusterCommand(
         "revoke",
         "Revoke all access provisioned for a namespace, and reject its orders. No data is deleted.\n\nFor the platform"
         " team. Exits with code 1 unless all of that access is revoked or, with --undo, restored.",
@@ -208,9 +208,9 @@ _FOR_PLATFORM_TEAMS = (
             verbs.duration("--timeout", "5m", "How long to wait for the result."),
             output(),
         ],
-        resolve.tenant,
+        resolve.revoke_arguments,
     ),
-    Verb(
+    ClusterCommand(
         "doctor",
         "Check the installation and suggest fixes. Read-only.\n\n-o wide also lists the checks that have passed.",
         [
@@ -227,7 +227,7 @@ _FOR_PLATFORM_TEAMS = (
         ],
     ),
     selftest,
-    Verb(
+    ClusterCommand(
         "audit",
         "Compare Keystone and OpenBao with the orders. Neither is changed.\n\nLike `bao`, this command connects to"
         " OpenBao using BAO_ADDR and BAO_TOKEN. Exits with code 1 if there is a finding or an error.",
@@ -258,7 +258,7 @@ _FOR_PLATFORM_TEAMS = (
             output(),
         ],
     ),
-    Verb(
+    ClusterCommand(
         "after-restore",
         "Prepare a restored cluster, so that K-ORC does not revert changes in Keystone.\n\nRun this while K-ORC and"
         " c5c3-orders are stopped. Once they are started, the orders get new credentials. Exits with code 1 if an"

@@ -144,7 +144,7 @@ def kind(known: Sequence[Kind], text: str) -> str:
     raise click.UsageError(f"{text!r} is not a kind of order.{hint} Valid kinds: {names}.")
 
 
-def kinds_of(known: Sequence[Kind], text: str) -> frozenset[str]:
+def parse_kinds(known: Sequence[Kind], text: str) -> frozenset[str]:
     """Parses `KIND[,KIND]...`. The result is empty for all kinds."""
     names = [name for name in text.split(",") if name]
     if any(name.lower() in _EVERY_KIND for name in names):
@@ -199,10 +199,10 @@ def order(
         raise click.UsageError(f"{' '.join(args)!r} does not identify a single order. Use {FORMS}.")
 
     kind_name = kind(known, parts[0])
-    its_namespace = agreed("namespace", place["namespace"], namespace_flag) or context_namespace()
+    its_namespace = argument_or_flag("namespace", place["namespace"], namespace_flag) or context_namespace()
     if not its_namespace and not any_namespace:
         raise click.UsageError(f"No namespace specified for {kind_name} {place['name']!r}. Add -n NAMESPACE.")
-    cluster = agreed("cluster", place["cluster"], cluster_flag)
+    cluster = argument_or_flag("cluster", place["cluster"], cluster_flag)
     if cluster == MANAGEMENT:
         # Internally, as in workflow IDs, the management cluster has an empty name.
         cluster = ""
@@ -255,7 +255,7 @@ def _kind_and_place(
     raise click.UsageError(f"No kind specified in {word!r}. Use {FORMS}.")
 
 
-def agreed(option: str, argument: str | None, flag: str | None) -> str:
+def argument_or_flag(option: str, argument: str | None, flag: str | None) -> str:
     """Returns a value, such as the namespace, that may be given both inside an argument and by the flag `--option`.
 
     Returns "" if neither has it. Raises a usage error if the two differ.
@@ -282,7 +282,7 @@ def object_name(text: str) -> str:
     return text
 
 
-def assignment(text: str) -> Assignment:
+def parse_assignment(text: str) -> Assignment:
     """Parses `NAMESPACE[@CLUSTER][=ROLE,...]`, where NAMESPACE may be a prefix such as `pr-*`."""
     place, _, roles = text.partition("=")
     name, _, cluster = place.strip().partition("@")
@@ -335,7 +335,7 @@ def duration(text: str) -> float:
     raise click.BadParameter(f"{text!r} is not a duration such as 30, 90s, 5m or 1h30m.")
 
 
-def goal(text: str) -> WaitGoal:
+def parse_wait_goal(text: str) -> WaitGoal:
     """Parses `--for` as `kubectl wait` does, and also accepts `ready`."""
     if text.lower() in ("delete", "deleted"):
         return WaitGoal("")

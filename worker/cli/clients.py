@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 _log = logging.getLogger(__name__)
 
 
-def cause(error: Exception) -> str:
+def describe_error(error: Exception) -> str:
     """Returns a message for any error, also an unexpected one.
 
     A target cluster's registration can point to any server, so parsing its responses can raise any exception.
@@ -60,7 +60,7 @@ def _is_temporal_error(error: Exception) -> bool:
     return isinstance(error, TemporalUnusable | RPCError | CannotOpen)
 
 
-def forbidden(error: Exception) -> bool:
+def is_forbidden(error: Exception) -> bool:
     return isinstance(error, ClusterError) and error.status == 403
 
 

@@ -11,7 +11,7 @@ import pkgutil
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from worker.cli.clients import CliClients, CommandLineSettings, cause, settings
+from worker.cli.clients import CliClients, CommandLineSettings, describe_error, settings
 from worker.cli.errors import CommandError
 from worker.runtime.start import allow_deep_objects, importing
 from worker.settings import BadSettings
@@ -88,4 +88,4 @@ def run_connected(clients: CliClients, work: Callable[[], Awaitable[T]]) -> T:
 
         if isinstance(error, RPCError):
             raise CommandError(f"Temporal at {clients.settings.temporal_address}: {error.message}") from None
-        raise CommandError(cause(error)) from None
+        raise CommandError(describe_error(error)) from None

@@ -12,8 +12,8 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from worker.cli import lookup, orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients, forbidden
-from worker.cli.errors import CommandError, complain
+from worker.cli.clients import CliClients, is_forbidden
+from worker.cli.errors import CommandError, print_stderr
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET
 from workflows.api.meta import Meta
 from workflows.declaration.kind import OrderKind
@@ -25,7 +25,7 @@ MAIN_KEYS = ("clouds.yaml", "transport_url", "url")
 
 
 async def run(clients: CliClients, *, ref: OrderRef, key: str) -> int:
-    data = await delivered(clients, ref)
+    data = await read_delivered_secret(clients, ref)
     chosen = key or next((name for name in MAIN_KEYS if name in data), "")
     keys = ", ".join(sorted(data))
     if not chosen:
@@ -38,11 +38,11 @@ async def run(clients: CliClients, *, ref: OrderRef, key: str) -> int:
     sys.stdout.buffer.write(value)
     sys.stdout.flush()
     if chosen == "clouds.yaml" and "cacert" in data and sys.stderr.isatty():
-        complain("Keystone uses a private CA. Also save the key cacert to a file, and set OS_CACERT to its path")
+        print_stderr("Keystone uses a private CA. Also save the key cacert to a file, and set OS_CACERT to its path")
     return 0
 
 
-async def delivered(clients: CliClients, ref: OrderRef) -> dict[str, str]:
+async def read_delivered_secret(clients: CliClients, ref: OrderRef) -> dict[str, str]:
     """Returns the data of the order's Secret, in base64. Raises CommandError if the order has delivered none."""
     kind = clients.registry[ref.kind]
     name = delivered_name(ref)
@@ -55,17 +55,17 @@ async def delivered(clients: CliClients, ref: OrderRef) -> dict[str, str]:
             f"credentials are read with your own permissions, not through a cluster registration: {remedy}", 2
         )
     cluster = await lookup.home(clients, ref)
-    order = orders.order_of(kind.resource, MANAGEMENT, await lookup.existing(clients, cluster, ref))
+    order = orders.order_of(kind.resource, MANAGEMENT, await lookup.require_order(clients, cluster, ref))
     try:
         secret = await cluster.get(SECRET, ref.namespace, name)
     except ClusterError as error:
-        if forbidden(error):
+        if is_forbidden(error):
             raise CommandError(f"you do not have permission to read the Secret {ref.namespace}/{name}") from None
         raise
     if secret is None or not secret.get("data") or not _is_delivered_by_order(kind, ref, order.uid, secret):
         raise CommandError(f"{ref.workflow_id} has not delivered a Secret ({order.cause})")
     if not order.ready:
-        complain(f"warning: {ref.workflow_id} is not Ready, so the credential may not work ({order.cause})")
+        print_stderr(f"warning: {ref.workflow_id} is not Ready, so the credential may not work ({order.cause})")
     return dict(secret["data"])
 
 

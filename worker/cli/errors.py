@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 import click
 
-from worker.cli.response_bodies import readable
+from worker.cli.response_bodies import simplify_bodies
 
 
 class CommandError(click.ClickException):
@@ -28,17 +28,17 @@ def report(error: click.ClickException, *, as_json: bool) -> int:
         print(json.dumps({"error": {"message": error.format_message(), "exitCode": code}}), flush=True)
     if isinstance(error, CommandError):
         for line in error.lines:
-            complain(f"error: {line}")
+            print_stderr(f"error: {line}")
     else:
         error.show()
     return code
 
 
-def complain(text: str) -> None:
+def print_stderr(text: str) -> None:
     """Prints an error, a warning or a note on stderr."""
-    print(plain(text), file=sys.stderr)
+    print(sanitize_line(text), file=sys.stderr)
 
 
-def plain(text: str) -> str:
+def sanitize_line(text: str) -> str:
     """Returns the text on one line without control characters, so that a cluster's text cannot control the terminal."""
-    return re.sub(r"[\x00-\x1f\x7f-\x9f]+", " ", readable(text)).strip()
+    return re.sub(r"[\x00-\x1f\x7f-\x9f]+", " ", simplify_bodies(text)).strip()

@@ -28,8 +28,8 @@ async def connect(kubeconfig: Path | None, context: str | None, *, person: bool 
     from activities.clients.kube.clusters import connect_management, connect_trusted
 
     paths = _paths(kubeconfig)
-    if merged(paths):
-        return await connect_trusted(lambda: merged(paths) or {}, context, "the kubeconfig", Path(), person=person)
+    if merge_files(paths):
+        return await connect_trusted(lambda: merge_files(paths) or {}, context, "the kubeconfig", Path(), person=person)
     if kubeconfig or context or "KUBERNETES_SERVICE_HOST" not in os.environ:
         raise BadKubeconfig(f"there is no kubeconfig {paths}: specify one with --kubeconfig or KUBECONFIG")
     return await connect_management(None)
@@ -38,7 +38,7 @@ async def connect(kubeconfig: Path | None, context: str | None, *, person: bool 
 def namespace(kubeconfig: Path | None, context: str | None) -> str:
     """Returns the namespace of this context, or of the current one. Empty if it has none or cannot be read."""
     with suppress(BadKubeconfig):
-        content = merged(_paths(kubeconfig)) or {}
+        content = merge_files(_paths(kubeconfig)) or {}
         for entry in content.get("contexts", ()):
             if str(entry["name"]) == str(context or content.get("current-context")):
                 return str(entry["context"].get("namespace") or "")
@@ -55,7 +55,7 @@ def _paths(kubeconfig: Path | None) -> str:
     return str(kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config")
 
 
-def merged(paths: str) -> dict[str, Any] | None:
+def merge_files(paths: str) -> dict[str, Any] | None:
     """Merges the files, or returns None if none exists. As in kubectl, the first definition of a name wins."""
     files = [Path(os.path.expanduser(path)) for path in paths.split(os.pathsep) if path]
     result: dict[str, Any] = {}

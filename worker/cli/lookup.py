@@ -11,7 +11,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import UnregisteredCluster
 from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients, forbidden
+from worker.cli.clients import CliClients, is_forbidden
 from worker.cli.errors import CommandError
 from workflows.reconcile.order import OrderRef
 
@@ -26,11 +26,11 @@ async def home(clients: CliClients, ref: OrderRef) -> Cluster:
     if ref.cluster and not clients.kinds[ref.kind].on_targets:
         raise CommandError(f"a {ref.kind} exists only on the management cluster")
     try:
-        served = await orders.served_in(clusters, ref.cluster)
+        served = await orders.registered_namespaces(clusters, ref.cluster)
     except UnregisteredCluster as error:
         raise CommandError(await orders.with_known_clusters(clusters, error)) from None
     except ClusterError as error:
-        if not forbidden(error):
+        if not is_forbidden(error):
             raise
         raise CommandError(
             f"you do not have permission to read the registration of cluster {ref.cluster}: omit {ref.cluster}, and"
@@ -42,34 +42,36 @@ async def home(clients: CliClients, ref: OrderRef) -> Cluster:
     return await clusters.get(ref.cluster)
 
 
-async def existing(clients: CliClients, cluster: Cluster, ref: OrderRef) -> Object:
+async def require_order(clients: CliClients, cluster: Cluster, ref: OrderRef) -> Object:
     """Returns the order's object. Raises CommandError if it does not exist."""
     if raw := await cluster.get(clients.kinds[ref.kind], ref.namespace, ref.name):
         return raw
-    raise await missing(clients, ref)
+    raise await not_found_error(clients, ref)
 
 
-async def missing(clients: CliClients, ref: OrderRef) -> CommandError:
+async def not_found_error(clients: CliClients, ref: OrderRef) -> CommandError:
     """Returns the error for an order that does not exist, with suggestions."""
     where = ref.cluster or f"the {MANAGEMENT} cluster"
-    return CommandError(f"there is no {ref.kind} {ref.key} on {where}{did_you_mean(await similar(clients, ref))}")
+    return CommandError(
+        f"there is no {ref.kind} {ref.key} on {where}{did_you_mean(await similar_orders(clients, ref))}"
+    )
 
 
 def did_you_mean(workflow_ids: tuple[str, ...]) -> str:
     return f". Did you mean {' or '.join(workflow_ids)}?" if workflow_ids else ""
 
 
-async def similar(clients: CliClients, ref: OrderRef) -> tuple[str, ...]:
+async def similar_orders(clients: CliClients, ref: OrderRef) -> tuple[str, ...]:
     """Returns the workflow ids of the closest orders of any kind, namespace and cluster. Slow clusters are left out."""
     clusters = await clients.clusters()
     kinds = list(clients.kinds.values())
     candidates: set[OrderRef] = set()
 
     async def search(cluster: str) -> None:
-        listed = await orders.listed(clusters, kinds, None, cluster)
+        listed = await orders.list_orders(clusters, kinds, None, cluster)
         # Fall back to the order's namespace, because tenants cannot list all namespaces.
         if not listed.answered:
-            listed = await orders.listed(clusters, kinds, ref.namespace, cluster)
+            listed = await orders.list_orders(clusters, kinds, ref.namespace, cluster)
         candidates.update(order.ref for order in listed.orders)
 
     cluster_names = [MANAGEMENT]
@@ -91,5 +93,5 @@ async def names(clients: CliClients, *, kind: str, namespace: str, cluster: str 
     """Returns the names for tab completion. Without a namespace they read NAMESPACE/NAME."""
     async with asyncio.timeout(_SEARCH_SECONDS):
         clusters = await clients.clusters()
-        listed = await orders.listed(clusters, [clients.kinds[kind]], namespace or None, cluster or MANAGEMENT)
+        listed = await orders.list_orders(clusters, [clients.kinds[kind]], namespace or None, cluster or MANAGEMENT)
     return [order.name if namespace else order.ref.key for order in listed.orders]

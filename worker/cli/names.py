@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 
-def place(namespace: str, cluster: str) -> str:
+def qualified_namespace(namespace: str, cluster: str) -> str:
     """Returns NAMESPACE@CLUSTER, or only NAMESPACE on the management cluster, as `plane assign` takes it."""
     return f"{namespace}@{cluster}" if cluster else namespace
 
 
-def some(names: Sequence[str], most: int = 5) -> str:
+def join_truncated(names: Sequence[str], most: int = 5) -> str:
     """Joins the first names, and counts the others: `a, b and 3 more`."""
     first = ", ".join(names[:most])
     return f"{first} and {len(names) - most} more" if len(names) > most else first

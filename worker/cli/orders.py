@@ -17,12 +17,12 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, UnregisteredCluster, namespaces_of
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import cause, forbidden
-from worker.cli.errors import CommandError, plain
+from worker.cli.clients import describe_error, is_forbidden
+from worker.cli.errors import CommandError, sanitize_line
 from workflows.api.controlplane import NOT_REPORTED
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER, Kind
-from workflows.api.meta import Condition, Meta, Model, find
-from workflows.controlplane.eligibility import is_servable
+from workflows.api.meta import Condition, Meta, Model, find_condition
+from workflows.controlplane.eligibility import is_manageable
 from workflows.reconcile import conditions as status_writer
 from workflows.reconcile import settings
 from workflows.reconcile.conditions import PAUSED, READY
@@ -114,7 +114,7 @@ class Order(Model):
 
         If the order is not in `namespace`, its own namespace is included: `keystoneuser.c5c3.io/shop/owner`.
         """
-        return plain(f"{self.kind.lower()}.{CONTROL_PLANE.group}/{self.place.removeprefix(f'{namespace}/')}")
+        return sanitize_line(f"{self.kind.lower()}.{CONTROL_PLANE.group}/{self.place.removeprefix(f'{namespace}/')}")
 
 
 class FailedList(Model):
@@ -135,12 +135,12 @@ class FailedList(Model):
         return f"{self.cluster}: {self.what} could not be read: {self.error}"
 
 
-def unread_of(cluster: str, what: str, error: Exception) -> FailedList:
+def failed_list(cluster: str, what: str, error: Exception) -> FailedList:
     return FailedList(
         cluster=cluster,
         what=what,
-        error=cause(error),
-        forbidden=cluster == MANAGEMENT and forbidden(error),
+        error=describe_error(error),
+        forbidden=cluster == MANAGEMENT and is_forbidden(error),
         unserved=isinstance(error, NotServed),
     )
 
@@ -191,7 +191,7 @@ async def sources(
         try:
             names += await clusters.registered()
         except ClusterError as error:
-            unread.append(unread_of(MANAGEMENT, TARGETS, error))
+            unread.append(failed_list(MANAGEMENT, TARGETS, error))
     if MANAGEMENT in names[1:]:
         text = f"the name {MANAGEMENT} is reserved for the management cluster; register the target under another name"
         unread.append(FailedList(cluster=MANAGEMENT, what="the target cluster of this name", error=text))
@@ -199,10 +199,12 @@ async def sources(
     async def sources_on(name: str) -> list[OrderSource]:
         try:
             target = (await clusters.get("" if name == MANAGEMENT else name)).name
-            served = await served_in(clusters, target)
+            served = await registered_namespaces(clusters, target)
         except Exception as error:
             text = (
-                await with_known_clusters(clusters, error) if isinstance(error, UnregisteredCluster) else cause(error)
+                await with_known_clusters(clusters, error)
+                if isinstance(error, UnregisteredCluster)
+                else describe_error(error)
             )
             unread.append(FailedList(cluster=name, what=_WHOLE_CLUSTER, error=text))
             return []
@@ -217,7 +219,7 @@ async def sources(
     return [source for of_cluster in by_cluster for source in of_cluster], unread
 
 
-async def listed(
+async def list_orders(
     clusters: Clusters, kinds: Sequence[Kind], namespace: str | None, cluster: str, selector: str = ""
 ) -> OrderList:
     """Lists the orders of all `sources`. A cluster that fails as a whole is reported once."""
@@ -230,8 +232,8 @@ async def listed(
         except Exception as error:
             if selector and isinstance(error, ClusterError) and error.status == 400:
                 raise CommandError(f"{selector!r} is not a label selector: {error}", 2) from None
-            concerns_kind = forbidden(error) or isinstance(error, NotServed)
-            return unread_of(source.cluster, source.kind.plural if concerns_kind else _WHOLE_CLUSTER, error)
+            concerns_kind = is_forbidden(error) or isinstance(error, NotServed)
+            return failed_list(source.cluster, source.kind.plural if concerns_kind else _WHOLE_CLUSTER, error)
 
     results = await asyncio.gather(*map(read, all_sources))
     lists = [result for result in results if isinstance(result, list)]
@@ -258,7 +260,7 @@ def first_of_each(orders: Sequence[Order], registered: Sequence[str]) -> dict[st
     return by_uid
 
 
-async def served_in(clusters: Clusters, name: str) -> tuple[str | None, ...]:
+async def registered_namespaces(clusters: Clusters, name: str) -> tuple[str | None, ...]:
     """Returns the namespaces to which a cluster's registration is limited, or EVERYWHERE."""
     limits = namespaces_of(await clusters.registration(name)) if name else None
     return tuple(limits) if limits else EVERYWHERE
@@ -274,7 +276,7 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
     """Summarizes an order from its API object."""
     meta = Meta.model_validate(raw["metadata"])
     conditions = conditions_of(raw)
-    ready = find(conditions, READY)
+    ready = find_condition(conditions, READY)
     is_plane = kind == CONTROL_PLANE
     reason, message = _reason_and_message(conditions, is_plane=is_plane, is_deleting=bool(meta.deletion_timestamp))
     awaits_turn = not conditions and _may_await_turn(meta, raw)
@@ -296,7 +298,7 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
         deleting=meta.deletion_timestamp,
         reasons=tuple(condition.reason for condition in conditions),
         finalized=finalizer(kind.kind) in meta.finalizers,
-        foreign=is_plane and (ready is None or not is_servable(raw)),
+        foreign=is_plane and (ready is None or not is_manageable(raw)),
         annotations=meta.annotations,
         raw={part: raw.get(part) for part in ("spec", "status")},
     )
@@ -310,7 +312,7 @@ def _may_await_turn(meta: Meta, raw: Object) -> bool:
 
 
 def _is_in_progress(meta: Meta, conditions: tuple[Condition, ...]) -> bool:
-    ready = find(conditions, READY)
+    ready = find_condition(conditions, READY)
     if ready is None or ready.observed_generation != meta.generation:
         return True
     return any(_is_within(_SIGNAL_DELAY, condition.last_transition_time) for condition in conditions)
@@ -338,7 +340,7 @@ def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is
 
     They come from the first condition that is not True, or from `Ready` if all others are True.
     """
-    ready = find(conditions, READY)
+    ready = find_condition(conditions, READY)
     unmet = [condition for condition in conditions if condition.type != READY and condition.status != "True"]
     if unmet:
         first = unmet[0]
@@ -363,7 +365,7 @@ def _redundant_ready_messages(unmet: Sequence[Condition]) -> set[str]:
     types = [condition.type for condition in unmet]
     status = {"conditions": [condition.model_dump() for condition in unmet]}
     causes = {cut(status_writer.first_cause(status, [type_], ())) for type_ in types}
-    return {*causes, status_writer.ready(types, {}, "").message}
+    return {*causes, status_writer.ready_verdict(types, {}, "").message}
 
 
 def plane_key(raw: Object) -> str:
@@ -389,7 +391,7 @@ def age(since: datetime | None, now: datetime | None = None) -> str:
     return f"{seconds // 86400}d"
 
 
-def dated(at: datetime) -> str:
+def format_time_with_distance(at: datetime) -> str:
     """Returns the time with its distance from now, such as `2026-01-02T00:00:00Z (in 3h)`."""
     now = datetime.now(UTC)
     distance = f"in {age(now, at)}" if at > now else f"{age(at)} ago"

@@ -6,8 +6,8 @@ from contextlib import suppress
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster, namespaces_of
-from worker.cli.clients import cause
-from worker.cli.names import place, some
+from worker.cli.clients import describe_error
+from worker.cli.names import join_truncated, qualified_namespace
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import NAMESPACE
 from workflows.api.prefixes import matching_entry_names
@@ -17,7 +17,10 @@ _MOST_LISTED = 100
 
 
 def access_warning(prefix: str, cluster: str) -> str:
-    return f"warning: anyone who can create a namespace that matches {place(prefix, cluster)} gets this access"
+    return (
+        f"warning: anyone who can create a namespace that matches"
+        f" {qualified_namespace(prefix, cluster)} gets this access"
+    )
 
 
 async def notes(clusters: Clusters, plane: ControlPlane, prefix: str, cluster: str) -> list[str]:
@@ -32,7 +35,10 @@ async def registration_problem(clusters: Clusters, prefix: str, cluster: str) ->
     # Other checks report a registration that is missing or cannot be read.
     with suppress(ClusterError, BadKubeconfig, UnregisteredCluster):
         if cluster and namespaces_of(await clusters.registration(cluster)) is not None:
-            return f"{place(prefix, cluster)} applies only to the namespaces that the cluster's registration lists"
+            return (
+                f"{qualified_namespace(prefix, cluster)} applies only to the namespaces that the"
+                f" cluster's registration lists"
+            )
     return ""
 
 
@@ -41,11 +47,15 @@ async def _existing_namespaces(clusters: Clusters, plane: ControlPlane, prefix: 
         listed = await (await clusters.get(cluster)).list(NAMESPACE, metadata_only=True)
     except (ClusterError, BadKubeconfig, UnregisteredCluster) as error:
         return (
-            f"warning: check which namespaces match {place(prefix, cluster)} with `kubectl get namespaces`, because"
-            f" listing them failed: {cause(error)}"
+            f"warning: check which namespaces match {qualified_namespace(prefix, cluster)} with"
+            f" `kubectl get namespaces`, because"
+            f" listing them failed: {describe_error(error)}"
         )
     matches = []
     for name in sorted(namespace["metadata"]["name"] for namespace in listed["items"]):
         if prefix in matching_entry_names(name, plane.namespace) and (entry := plane.assignment(name, cluster)):
             matches.append(name if entry.namespace == prefix else f"{name} (keeps the entry {entry.namespace})")
-    return f"Existing namespaces that match {place(prefix, cluster)}: {some(matches, _MOST_LISTED) or 'none'}"
+    return (
+        f"Existing namespaces that match {qualified_namespace(prefix, cluster)}:"
+        f" {join_truncated(matches, _MOST_LISTED) or 'none'}"
+    )

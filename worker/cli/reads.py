@@ -24,6 +24,6 @@ async def in_batches(requests: Iterable[Awaitable[T]]) -> list[T]:
     return results
 
 
-async def planes_of(clusters: Clusters) -> list[ControlPlane]:
+async def list_control_planes(clusters: Clusters) -> list[ControlPlane]:
     listed = (await clusters.management.list(CONTROL_PLANE))["items"]
     return [ControlPlane.model_validate(raw) for raw in listed]

@@ -32,7 +32,7 @@ def order_and_key(ctx: Context) -> None:
     one_order("", ctx)
 
 
-def listed(ctx: Context, *, in_context: bool) -> None:
+def list_arguments(ctx: Context, *, in_context: bool) -> None:
     """Sets `selection` in `ctx.params` to the orders that `list` or `get` is to show.
 
     Without -n or -A, it selects the namespace of the kubeconfig's context if `in_context` is True, and otherwise all.
@@ -52,7 +52,7 @@ def listed(ctx: Context, *, in_context: bool) -> None:
             for of_order in arguments.each_order(args)
         ]
     else:
-        kinds = arguments.kinds_of(known, arguments.agreed("kind", "".join(args), kind))
+        kinds = arguments.parse_kinds(known, arguments.argument_or_flag("kind", "".join(args), kind))
         ctx.params["selection"] = selection._replace(kinds=kinds)
         return
     places = {(order.namespace, order.cluster) for order in orders}
@@ -66,7 +66,7 @@ def listed(ctx: Context, *, in_context: bool) -> None:
     )
 
 
-def awaited(ctx: Context) -> None:
+def wait_arguments(ctx: Context) -> None:
     """Sets `named` in `ctx.params` to what `wait` waits for: one order, a list of orders, or a `Selection`."""
     args, files, recursive, everything = map(ctx.params.pop, ("args", "filename", "recursive", "everything"))
     namespace, cluster, is_everywhere = map(ctx.params.get, ("namespace", "cluster", "all_namespaces"))
@@ -83,7 +83,7 @@ def awaited(ctx: Context) -> None:
             raise click.UsageError("--all, --all-namespaces, --selector and --plane accept kinds, but not names.")
         if not (selection.namespace or is_everywhere):
             raise click.UsageError("No namespace specified. Add -n NAMESPACE, or -A for all namespaces.")
-        ctx.params["named"] = selection._replace(kinds=arguments.kinds_of(verbs.kinds(ctx), "".join(args)))
+        ctx.params["named"] = selection._replace(kinds=arguments.parse_kinds(verbs.kinds(ctx), "".join(args)))
     elif args:
         orders = [_order(ctx, of_order, namespace, cluster) for of_order in arguments.each_order(args)]
         ctx.params["named"] = orders if len(orders) > 1 else orders[0]
@@ -91,11 +91,11 @@ def awaited(ctx: Context) -> None:
         raise click.UsageError("Specify an ORDER, a file with -f, or a whole namespace with -n NAMESPACE or --all.")
 
 
-def tenant(ctx: Context) -> None:
+def revoke_arguments(ctx: Context) -> None:
     """Splits the argument `NAMESPACE[@CLUSTER]` of `revoke` into `namespace` and `cluster` in `ctx.params`."""
     typed = ctx.params.pop("tenant")
     namespace, _, cluster = typed.partition("@")
-    cluster = arguments.agreed("cluster", cluster, ctx.params["cluster"])
+    cluster = arguments.argument_or_flag("cluster", cluster, ctx.params["cluster"])
     # An empty variable in a script, as in `shop@$CLUSTER`, must not select the management cluster.
     meant_a_cluster = "@" in typed or ctx.params["cluster"] is not None
     if not namespace or (meant_a_cluster and not cluster):

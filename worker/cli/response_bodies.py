@@ -15,7 +15,7 @@ _TITLE = re.compile(r"<title>([^<]*)</title>", re.IGNORECASE)
 _TAG = re.compile(r"<[^<>]*>")
 
 
-def readable(message: str) -> str:
+def simplify_bodies(message: str) -> str:
     """Returns the message with each quoted JSON error or HTML page replaced by its text. Other bodies stay."""
     parts = _BEFORE_BODY.split(message)
     # The split returns [text, separator, body, separator, body, ...], so the bodies are at even indexes from 2.

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from activities.clients.kube.cluster import Object
-from worker.cli.orders import Order, dated
+from worker.cli.orders import Order, format_time_with_distance
 from workflows.api.meta import Model
 from workflows.api.requests import ROTATE, ROTATE_NOW
 
@@ -47,7 +47,7 @@ def credential_of(status: Object) -> CredentialDates | None:
     return CredentialDates.model_validate(values) if any(values.values()) else None
 
 
-def has_ever_asked(order: Order) -> bool:
+def has_ever_requested_rotation(order: Order) -> bool:
     """True if the spec or an annotation has a request. It needs no declaration of a kind, which is slow to import."""
     generations = [value for field, value in order.spec.items() if field.endswith("Generation")]
     return max(generations, default=1) > 1 or ROTATE in order.annotations or ROTATE_NOW in order.annotations
@@ -75,4 +75,4 @@ def expiry_of_order(order: Order, kind: OrderKind) -> Expiry | None:
 def describe_expiry(at: datetime) -> str:
     """Returns a phrase such as `expires at 2026-01-02T00:00:00Z (in 3h)`, in the past tense after that time."""
     verb = "expires" if at > datetime.now(UTC) else "expired"
-    return f"{verb} at {dated(at)}"
+    return f"{verb} at {format_time_with_distance(at)}"

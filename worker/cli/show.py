@@ -18,10 +18,10 @@ from pydantic import BaseModel
 from rich.console import Console
 from rich.text import Text
 
-from worker.cli.errors import plain
+from worker.cli.errors import sanitize_line
 
 DATA = ("json", "yaml")
-"""The output formats that `data` prints."""
+"""The output formats that `print_data` prints."""
 GAP = 2
 """The blanks between two columns."""
 _UNLIMITED = 100_000
@@ -60,7 +60,7 @@ def console(*, uncut: bool = False) -> Console:
     return Console(width=width, highlight=False, markup=False, emoji=False, soft_wrap=True)
 
 
-def data(model: BaseModel, output: str) -> None:
+def print_data(model: BaseModel, output: str) -> None:
     """Prints the model as one JSON or YAML object, with its documented field names."""
     if output == "yaml":
         print(yaml.safe_dump(model.model_dump(mode="json", by_alias=True), sort_keys=False), end="", flush=True)
@@ -70,11 +70,11 @@ def data(model: BaseModel, output: str) -> None:
 
 def styled(text: str, style: str = "") -> Text:
     """Returns the text without control characters. A state such as `True` or `fail` gets its colour by default."""
-    return Text(plain(text), style=style or _COLOURS.get(text, ""))
+    return Text(sanitize_line(text), style=style or _COLOURS.get(text, ""))
 
 
 def paragraph(out: Console, text: str, style: str = "") -> None:
-    for line in wrapped(styled(text, style), out.width):
+    for line in wrap_lines(styled(text, style), out.width):
         out.print(line, soft_wrap=True)
 
 
@@ -83,13 +83,13 @@ def table(out: Console, rows: Sequence[Row]) -> None:
     widths = [max(map(len, column)) for column in zip(*(row.cells for row in rows), strict=True)]
     cells_width = sum(width + GAP for width in widths)
     room = out.width - cells_width
-    beginnings = [wrapped(row.paragraphs[0], room)[0] for row in rows if row.paragraphs]
+    beginnings = [wrap_lines(row.paragraphs[0], room)[0] for row in rows if row.paragraphs]
     is_beside = room >= _NARROWEST_TEXT and all(len(line) <= room for line in beginnings)
     indent = cells_width if is_beside else _INDENT
 
     for row in rows:
-        lines = [line for text in row.paragraphs if text for line in wrapped(text, out.width - indent)]
-        first = aligned(row.cells, widths)
+        lines = [line for text in row.paragraphs if text for line in wrap_lines(text, out.width - indent)]
+        first = align_cells(row.cells, widths)
         if lines and is_beside:
             first.append_text(lines.pop(0))
         first.rstrip()
@@ -100,7 +100,7 @@ def table(out: Console, rows: Sequence[Row]) -> None:
             out.print(Text.assemble(" " * blanks, line), soft_wrap=True)
 
 
-def aligned(cells: Sequence[Text], widths: Sequence[int]) -> Text:
+def align_cells(cells: Sequence[Text], widths: Sequence[int]) -> Text:
     """Returns the cells on one line, each padded to its column's width and followed by the gap."""
     line = Text()
     for cell, width in zip(cells, widths, strict=True):
@@ -109,7 +109,7 @@ def aligned(cells: Sequence[Text], widths: Sequence[int]) -> Text:
     return line
 
 
-def wrapped(text: Text, width: int) -> list[Text]:
+def wrap_lines(text: Text, width: int) -> list[Text]:
     """Splits the text into lines. A line is longer than `width` only if it is one name or one command."""
     if len(text) <= width:
         return [text]

@@ -109,7 +109,7 @@ def _move_command_first(args: list[str]) -> list[str]:
     return [*args[start:end], *args[:start], *args[end:]]
 
 
-class Verb(click.Command):
+class ClusterCommand(click.Command):
     """A command that needs a cluster. `resolve` checks and combines the parameters that depend on each other."""
 
     def __init__(

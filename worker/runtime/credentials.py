@@ -13,7 +13,7 @@ from temporalio.client import TLSConfig
 from temporalio.service import RPCError, RPCStatusCode
 
 from activities.clients import text_files
-from activities.clients.keyfile import nameless
+from activities.clients.keyfile import anonymous_file
 from worker.settings import ConnectionSettings
 
 _REFUSED = frozenset({RPCStatusCode.UNAUTHENTICATED, RPCStatusCode.PERMISSION_DENIED})
@@ -75,7 +75,7 @@ def _read_client_key_pair(settings: ConnectionSettings) -> tuple[bytes, bytes] |
         return None, None
     pair = _read_pem("C5C3_TEMPORAL_TLS_CERT", cert), _read_pem("C5C3_TEMPORAL_TLS_KEY", key)
     try:
-        with nameless(pair[0]) as cert_file, nameless(pair[1]) as key_file:
+        with anonymous_file(pair[0]) as cert_file, anonymous_file(pair[1]) as key_file:
             ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(cert_file, key_file)
     except ssl.SSLError:
         raise BadCredentials(
@@ -126,7 +126,7 @@ def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -
     return None
 
 
-def hint(failed: RPCError | RuntimeError, credentials: TemporalCredentials) -> str:
+def tls_hint(failed: RPCError | RuntimeError, credentials: TemporalCredentials) -> str:
     """Returns a hint on TLS if Temporal has dropped the connection without a reason, and "" for any other failure."""
     if "after connection" not in str(failed):
         return ""

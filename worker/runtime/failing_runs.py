@@ -25,7 +25,7 @@ def stuck_query(task_queue: str) -> str:
     return f'ExecutionStatus = "Running" AND {reported} AND TaskQueue = {queue} AND {ours}'
 
 
-def reported(run: WorkflowExecution) -> str:
+def reported_problem(run: WorkflowExecution) -> str:
     """Returns the cause that Temporal reports for the run's failing task. Empty if it reports no problem."""
     problems = run.typed_search_attributes.get(REPORTED) or ()
     return " ".join(problem.partition("=")[2] for problem in problems if problem.startswith("cause="))
@@ -40,4 +40,4 @@ def is_failing(run: WorkflowExecutionDescription) -> bool:
     """True if the last attempt of the open run's workflow task has failed, even if Temporal does not report it yet."""
     if run.close_time is not None:
         return False
-    return run.raw_description.pending_workflow_task.attempt > 1 or bool(reported(run))
+    return run.raw_description.pending_workflow_task.attempt > 1 or bool(reported_problem(run))

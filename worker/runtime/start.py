@@ -25,8 +25,8 @@ def allow_deep_objects() -> None:
 def configure(settings: type[S], argv: Sequence[str] | None, prog: str, purpose: str) -> S:
     """Returns the settings. Exits with 0 after --help or --version, 1 for bad settings, and 2 for other arguments."""
     parser = parser_for(prog, purpose, f"Settings (environment variables):\n{describe(settings)}")
-    arguments(parser, argv)
-    return loaded(settings, parser)
+    parse_arguments(parser, argv)
+    return load_settings_or_exit(settings, parser)
 
 
 class Parser(argparse.ArgumentParser):
@@ -52,21 +52,21 @@ def parser_for(prog: str, purpose: str, epilog: str) -> argparse.ArgumentParser:
     return parser
 
 
-def arguments(parser: argparse.ArgumentParser, argv: Sequence[str] | None) -> argparse.Namespace:
+def parse_arguments(parser: argparse.ArgumentParser, argv: Sequence[str] | None) -> argparse.Namespace:
     given, unknown = parser.parse_known_args(argv)
     if unknown:
         parser.error(f"unknown argument {unknown[0].partition('=')[0]}: settings are environment variables, see --help")
     return given
 
 
-def loaded(settings: type[S], parser: argparse.ArgumentParser, **given: Any) -> S:
+def load_settings_or_exit(settings: type[S], parser: argparse.ArgumentParser, **given: Any) -> S:
     try:
         return load(settings, **given)
     except BadSettings as error:
         parser.exit(1, f"{error}\n")
 
 
-def leave(code: int) -> NoReturn:
+def exit_process(code: int) -> NoReturn:
     """Ends the process without the interpreter's shutdown, during which the Temporal SDK's threads may abort it."""
     logging.shutdown()
     sys.stdout.flush()

@@ -26,7 +26,7 @@ class StopRequested(Exception):
     """A stop was requested during startup."""
 
 
-async def until_answered(
+async def retry_transient_errors(
     request: Callable[[], Awaitable[T]], *, patience: float = math.inf, pause: float = 0.5, longest_pause: float = 10.0
 ) -> T:
     """Repeats a request to the management cluster while it fails with a transient error, and returns its result.
@@ -47,7 +47,7 @@ async def until_answered(
         pause = min(pause * 2, longest_pause)
 
 
-async def is_served(cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str] | None = None) -> bool:
+async def has_crd(cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str] | None = None) -> bool:
     """Lists the kind, and returns False if its CRD is missing. Raises any other `ClusterError`, such as a 403."""
     try:
         await cluster.list(kind, namespace, labels=labels, metadata_only=True)
@@ -65,9 +65,9 @@ class ListResult(Enum):
 async def try_list(
     cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str] | None = None
 ) -> ListResult:
-    """Like `is_served`, but returns a missing permission as a result instead of raising it."""
+    """Like `has_crd`, but returns a missing permission as a result instead of raising it."""
     try:
-        return ListResult.OK if await is_served(cluster, kind, namespace, labels) else ListResult.UNKNOWN_KIND
+        return ListResult.OK if await has_crd(cluster, kind, namespace, labels) else ListResult.UNKNOWN_KIND
     except ClusterError as error:
         if error.status != 403:
             raise

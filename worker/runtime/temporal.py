@@ -111,13 +111,13 @@ async def connect(
                 raise TemporalUnusable(why) from None
             if not wait:
                 raise TemporalUnusable(
-                    f"Temporal at {settings.temporal_address} is unreachable{route}{credentials.hint(error, login)}"
+                    f"Temporal at {settings.temporal_address} is unreachable{route}{credentials.tls_hint(error, login)}"
                     f" ({_short_cause(error)}): check the address"
                 ) from None
             _log.warning(
                 "waiting for Temporal at %s%s, retrying in %g s: %s",
                 settings.temporal_address,
-                route + credentials.hint(error, login),
+                route + credentials.tls_hint(error, login),
                 pause,
                 _short_cause(error),
             )
@@ -175,7 +175,7 @@ async def check_search_attributes(client: Client) -> None:
 
 
 @asynccontextmanager
-async def beside(work: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
+async def run_in_background(work: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
     """Runs the coroutine in the background until the block ends."""
     task = asyncio.create_task(work)
     try:

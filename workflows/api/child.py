@@ -35,7 +35,7 @@ class ChildStatus(Model):
 
 
 class Child(Model):
-    """A live child of any kind. `workflows.reconcile.observed.child_of` parses it.
+    """A live child of any kind. `workflows.reconcile.observed.parse_child` parses it.
 
     data     the `fingerprint` of each value of a Secret, never the value
     partial  only the metadata was read

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
-from workflows.api.meta import Condition, Meta, Model, find, is_true
+from workflows.api.meta import Condition, Meta, Model, find_condition, is_condition_true
 from workflows.api.plane_spec import ControlPlaneSpec, Database, NamespaceAssignment, SecretKeyRef
 from workflows.api.prefixes import matching_entry_names
 from workflows.api.tenant_store import TENANT_STORE
@@ -115,7 +115,7 @@ class ControlPlane(Model):
 
     @property
     def db_credentials_ready(self) -> bool:
-        return is_true(self.status.conditions, DB_CREDENTIALS_READY)
+        return is_condition_true(self.status.conditions, DB_CREDENTIALS_READY)
 
     @property
     def service_auth_url(self) -> str:
@@ -205,11 +205,11 @@ class ControlPlane(Model):
 
     @property
     def admin_credential_ready(self) -> bool:
-        return is_true(self.status.conditions, ADMIN_CREDENTIAL_READY)
+        return is_condition_true(self.status.conditions, ADMIN_CREDENTIAL_READY)
 
     @property
     def admin_credential_ready_since(self) -> datetime | None:
-        condition = find(self.status.conditions, ADMIN_CREDENTIAL_READY)
+        condition = find_condition(self.status.conditions, ADMIN_CREDENTIAL_READY)
         if condition is None or condition.status != "True":
             return None
         return condition.last_transition_time
@@ -272,7 +272,9 @@ ACCEPT = "c5c3.io/accept-keystone"
 """Annotation of a served plane: the id of another Keystone that it may move to, although it has children."""
 
 
-def narrowed(plane: ControlPlane, entries: Iterable[NamespaceAssignment], allowed: Iterable[str]) -> ControlPlane:
+def with_namespace_lists(
+    plane: ControlPlane, entries: Iterable[NamespaceAssignment], allowed: Iterable[str]
+) -> ControlPlane:
     """Returns the plane with only these `namespaceAssignments` and `allowedNamespaces`."""
     registrations = plane.spec.korc.service_registrations.model_copy(update={"allowed_namespaces": tuple(allowed)})
     korc = plane.spec.korc.model_copy(update={"service_registrations": registrations})
@@ -280,7 +282,7 @@ def narrowed(plane: ControlPlane, entries: Iterable[NamespaceAssignment], allowe
     return plane.model_copy(update={"spec": spec})
 
 
-def plane_for(raw: Mapping[str, Any], namespace: str, cluster: str) -> ControlPlane:
+def parse_plane_for_namespace(raw: Mapping[str, Any], namespace: str, cluster: str) -> ControlPlane:
     """Parses the plane for one namespace on one cluster, without the entries about other namespaces.
 
     Parsing all entries would cost more than the rest of an admission.
@@ -288,10 +290,12 @@ def plane_for(raw: Mapping[str, Any], namespace: str, cluster: str) -> ControlPl
     spec = raw.get("spec") or {}
     names = matching_entry_names(namespace, raw["metadata"].get("namespace", ""))
     entries = [entry for entry in spec.get("namespaceAssignments") or () if entry["namespace"] in names]
-    plane = ControlPlane.model_validate({**raw, "spec": {**without_consents(spec), "namespaceAssignments": entries}})
+    plane = ControlPlane.model_validate(
+        {**raw, "spec": {**without_namespace_lists(spec), "namespaceAssignments": entries}}
+    )
     entry = plane.assignment(namespace, cluster)
     allowed = {namespace}.intersection(allowed_namespaces(spec))
-    return narrowed(plane.lean(), [entry] if entry else [], allowed)
+    return with_namespace_lists(plane.lean(), [entry] if entry else [], allowed)
 
 
 def allowed_namespaces(spec: Mapping[str, Any]) -> list[str]:
@@ -300,7 +304,7 @@ def allowed_namespaces(spec: Mapping[str, Any]) -> list[str]:
     return registrations.get("allowedNamespaces") or []
 
 
-def without_consents(spec: Mapping[str, Any]) -> dict[str, Any]:
+def without_namespace_lists(spec: Mapping[str, Any]) -> dict[str, Any]:
     """Returns a plane's unparsed spec without its two lists of namespaces, which grow with the tenants."""
     rest = {field: value for field, value in spec.items() if field != "namespaceAssignments"}
     if korc := spec.get("korc"):

@@ -101,7 +101,10 @@ class LockoutReport(Model):
     def listing(self, accesses: Sequence[AccessEntry]) -> Self:
         """Returns the report with these entries. If there are too many, those that are done are omitted first."""
         ranked = sorted(accesses, key=lambda access: (access.done, access.final, access.order, access.what))
-        listed = [access.model_copy(update={"message": shortened(access.message)}) for access in ranked[:_LISTED]]
+        listed = [
+            access.model_copy(update={"message": truncate_report_message(access.message)})
+            for access in ranked[:_LISTED]
+        ]
         return self.model_copy(update={"accesses": tuple(listed), "omitted": len(ranked) - len(listed)})
 
 
@@ -230,7 +233,7 @@ def lease_name(plane_namespace: str, namespace: str, cluster: str) -> str:
     return f"c5c3-lockout-{namespace}-{digest[:16]}"
 
 
-def version_of(uid: str, generation: int) -> str:
+def spec_version(uid: str, generation: int) -> str:
     """Returns `uid/generation`, which identifies one version of an order's spec."""
     return f"{uid}/{generation}"
 
@@ -240,7 +243,7 @@ def project_entry(access: AccessEntry) -> str:
     return f"{access.order.replace(' ', '/')}/{access.project_id}"
 
 
-def shortened(message: str) -> str:
+def truncate_report_message(message: str) -> str:
     return message.encode()[:_LONGEST_MESSAGE].decode(errors="ignore")
 
 

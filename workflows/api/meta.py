@@ -60,12 +60,12 @@ class Meta(Model):
         return frozenset(managers)
 
 
-def find(conditions: tuple[Condition, ...], type_: str) -> Condition | None:
+def find_condition(conditions: tuple[Condition, ...], type_: str) -> Condition | None:
     """Returns the condition of that type, or None."""
     return next((condition for condition in conditions if condition.type == type_), None)
 
 
-def is_true(conditions: tuple[Condition, ...], type_: str) -> bool:
+def is_condition_true(conditions: tuple[Condition, ...], type_: str) -> bool:
     """True if the condition of that type is present and True."""
-    condition = find(conditions, type_)
+    condition = find_condition(conditions, type_)
     return condition is not None and condition.status == "True"

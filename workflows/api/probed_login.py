@@ -15,7 +15,7 @@ from pydantic import ValidationError
 
 from workflows.api import legacy
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, ControlPlane
-from workflows.api.meta import Model, find
+from workflows.api.meta import Model, find_condition
 from workflows.api.plane_spec import AdminCredential, ExternalKeystone
 
 SUFFIX = "probed-login"
@@ -46,11 +46,11 @@ def lease_name(plane: ControlPlane) -> str:
     return f"{plane.metadata.name}-{SUFFIX}"
 
 
-def on_lease(lease: Mapping[str, Any] | None) -> ProbedLogin | None:
-    return parsed(lease["metadata"].get("annotations") or {}) if lease else None
+def record_from_lease(lease: Mapping[str, Any] | None) -> ProbedLogin | None:
+    return record_from_annotations(lease["metadata"].get("annotations") or {}) if lease else None
 
 
-def parsed(annotations: Mapping[str, str]) -> ProbedLogin | None:
+def record_from_annotations(annotations: Mapping[str, str]) -> ProbedLogin | None:
     """Returns the record in a Lease's annotations, or None. The next probe replaces an unreadable record."""
     try:
         return ProbedLogin.model_validate_json(annotations.get(RECORD, ""))
@@ -58,7 +58,7 @@ def parsed(annotations: Mapping[str, str]) -> ProbedLogin | None:
         return None
 
 
-def as_probed(plane: ControlPlane, record: ProbedLogin | None) -> ControlPlane:
+def with_verified_credential(plane: ControlPlane, record: ProbedLogin | None) -> ControlPlane:
     """Returns the plane with the recorded login in place of the login in its spec. All other fields are current."""
     if record is None:
         return _without_verified_credential(plane)
@@ -69,9 +69,9 @@ def as_probed(plane: ControlPlane, record: ProbedLogin | None) -> ControlPlane:
     return plane.model_copy(update={"spec": spec, "keystone_id": record.keystone_id})
 
 
-def is_true_for_spec(plane: ControlPlane) -> bool:
+def is_ready_for_current_spec(plane: ControlPlane) -> bool:
     """True if `AdminCredentialReady` is True, and the spec has not been edited since it was written."""
-    condition = find(plane.status.conditions, ADMIN_CREDENTIAL_READY)
+    condition = find_condition(plane.status.conditions, ADMIN_CREDENTIAL_READY)
     if condition is None or condition.status != "True":
         return False
     return condition.observed_generation in (None, plane.metadata.generation)
@@ -79,7 +79,7 @@ def is_true_for_spec(plane: ControlPlane) -> bool:
 
 def _without_verified_credential(plane: ControlPlane) -> ControlPlane:
     # No verified credential is recorded yet, so ignore a True condition if the spec has been edited since it was set.
-    if plane.admin_credential_ready and not is_true_for_spec(plane):
+    if plane.admin_credential_ready and not is_ready_for_current_spec(plane):
         plane = legacy.with_unready_admin(plane, WAITING_FOR_KORC)
     return _with_external_keystone(plane, legacy.last_probed_keystone(plane))
 

@@ -13,7 +13,7 @@ from datetime import datetime
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.meta import find
+from workflows.api.meta import find_condition
 from workflows.children.state import ChildState, Phase
 from workflows.children.waking import WAKE_UPS, wake_if_due
 from workflows.reconcile.decision import Write
@@ -85,7 +85,7 @@ class ControllerPolicy:
     def describe(self, child: Child) -> str:
         """Returns why a deleted child still exists: its finalizers, and the controller's latest message."""
         cause = f"finalizers: {', '.join(child.metadata.finalizers) or 'none'}"
-        ready = find(child.status.conditions, "Ready")
+        ready = find_condition(child.status.conditions, "Ready")
         if ready is not None and ready.status != "True":
             cause += f"; {self.name}: {ready.message}"
         return cause
@@ -117,7 +117,7 @@ class RetryingControllerPolicy(ControllerPolicy):
         if child.deleting:
             # The topology operator does not report failed deletions, so treat every unfinished deletion as failing.
             return child.metadata.deletion_timestamp
-        ready = find(child.status.conditions, "Ready")
+        ready = find_condition(child.status.conditions, "Ready")
         if ready is None or ready.status != "False":
             return None
         return ready.last_transition_time or child.metadata.creation_timestamp

@@ -25,7 +25,7 @@ REVOKED = "c5c3.io/revoked-generation"
 """Annotation of a child by which `rotate --now` ends the generations up to this one without a grace period."""
 
 
-def plain_marks(segment: str, order: OrderRef, _uid: str = "") -> OwnershipMarks:
+def default_ownership_marks(segment: str, order: OrderRef, _uid: str = "") -> OwnershipMarks:
     """Returns the marks of children that have the order's labels and are named `<name>-<hash>-<segment>-…`."""
     return OwnershipMarks(labels=ownership_labels(order), prefix=child_prefix(order, segment))
 
@@ -66,34 +66,34 @@ class Manifests(NamedTuple):
         by_number = {}
         for child in seen.of_kind(kind):
             meta = child.metadata
-            number = generation(meta.name.removeprefix(self.name(stem)))
+            number = parse_generation(meta.name.removeprefix(self.name(stem)))
             if number and meta.namespace == self.plane.namespace and self.marks.own(meta):
                 by_number[number] = child
         return by_number
 
 
-def generation(text: str) -> int:
+def parse_generation(text: str) -> int:
     """Parses the number of a generation. Returns 0 if the text is not a number."""
     return int(text) if re.fullmatch("[0-9]{1,19}", text) else 0
 
 
-def requested(child: Child | None) -> int:
+def read_requested_generation(child: Child | None) -> int:
     """Returns the generation that `rotate` has requested in an annotation of this child, or 0."""
-    return generation(child.metadata.annotations.get(REQUESTED, "")) if child else 0
+    return parse_generation(child.metadata.annotations.get(REQUESTED, "")) if child else 0
 
 
-def revoked(child: Child | None) -> int:
+def read_revoked_generation(child: Child | None) -> int:
     """Returns the highest generation that `rotate --now` has revoked in an annotation of this child, or 0."""
-    return generation(child.metadata.annotations.get(REVOKED, "")) if child else 0
+    return parse_generation(child.metadata.annotations.get(REVOKED, "")) if child else 0
 
 
-def revoking_all(recorder: Child | None, generations: Collection[int]) -> tuple[Write, ...]:
+def revoke_all_generations(recorder: Child | None, generations: Collection[int]) -> tuple[Write, ...]:
     """Returns the patch that revokes these generations and requests the next, as `rotate --now` does.
 
     recorder  the child whose annotations record such requests
     """
     newest = max(generations, default=0)
-    if recorder is None or newest <= revoked(recorder):
+    if recorder is None or newest <= read_revoked_generation(recorder):
         return ()
-    annotations = {REVOKED: str(newest), REQUESTED: str(max(newest + 1, requested(recorder)))}
+    annotations = {REVOKED: str(newest), REQUESTED: str(max(newest + 1, read_requested_generation(recorder)))}
     return (patch(reference_to(recorder), {"metadata": {"annotations": annotations}}),)

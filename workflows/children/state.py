@@ -9,7 +9,7 @@ from enum import Enum
 
 from workflows.api.child import Child
 from workflows.api.kinds import SECRET
-from workflows.api.meta import find
+from workflows.api.meta import find_condition
 from workflows.reconcile.decision import Write, WriteOperation, write
 from workflows.reconcile.observed import Body, Observed, fingerprint, mention, reference_to
 from workflows.reconcile.ownership import OwnershipMarks, describe_foreign_child, difference, includes
@@ -40,7 +40,7 @@ class ChildState:
         return self.phase is Phase.READY
 
 
-def decide_declared(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState:
+def decide_against_manifest(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState:
     """Checks that a child exists as declared. Its status is ignored."""
     child = seen.of(wanted)
     apply = (write(WriteOperation.APPLY, wanted),)
@@ -48,7 +48,7 @@ def decide_declared(wanted: Body, marks: OwnershipMarks, seen: Observed) -> Chil
         return ChildState(phase=Phase.WAITING, message=f"{mention(wanted)} has not been created yet.", writes=apply)
     if unwritable := foreign_or_deleting(child, marks):
         return unwritable
-    if not as_declared(child, wanted):
+    if not matches_manifest(child, wanted):
         message = f"{mention(wanted)} has not been updated yet."
         return ChildState(phase=Phase.WAITING, message=message, writes=apply, child=child)
     return ChildState(phase=Phase.READY, child=child)
@@ -67,12 +67,12 @@ def foreign_or_deleting(child: Child, marks: OwnershipMarks) -> ChildState | Non
     return None
 
 
-def as_declared(child: Child, wanted: Body) -> bool:
+def matches_manifest(child: Child, wanted: Body) -> bool:
     """True if the live object has every declared value, so that an apply would change nothing."""
-    return not undeclared(child, wanted)
+    return not first_differing_field(child, wanted)
 
 
-def undeclared(child: Child, wanted: Body) -> str:
+def first_differing_field(child: Child, wanted: Body) -> str:
     """Returns the first field that differs from the manifest, such as `spec.resource.name`. Empty if none does."""
     meta = child.metadata
     declared = dict(wanted["metadata"])
@@ -90,13 +90,13 @@ def undeclared(child: Child, wanted: Body) -> str:
 
 def ready_detail(child: Child | None, controller: str = "") -> str:
     """Quotes the child's `Ready` condition for the end of a message, such as ` (Failed: no connection)`."""
-    ready = find(child.status.conditions, "Ready") if child else None
+    ready = find_condition(child.status.conditions, "Ready") if child else None
     if ready is None:
         return f" ({controller or 'its controller'} has not reported a status yet)"
     return f" ({': '.join(filter(None, (controller, ready.reason, ready.message)))})"
 
 
-def blocking(states: Sequence[ChildState]) -> ChildState | None:
+def worst_unready_state(states: Sequence[ChildState]) -> ChildState | None:
     """Returns the worst of these states, so that an error is reported before a wait. None if all are ready."""
     worst_first = list(Phase)
     unready = [state for state in states if not state.ready]
@@ -107,7 +107,7 @@ def writes_of(states: Sequence[ChildState]) -> tuple[Write, ...]:
     return tuple(write for state in states for write in state.writes)
 
 
-def applies(state: ChildState) -> bool:
+def has_apply_write(state: ChildState) -> bool:
     """True if the child is about to be created or updated."""
     return any(write.act is WriteOperation.APPLY for write in state.writes)
 

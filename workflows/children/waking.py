@@ -18,7 +18,7 @@ from datetime import datetime, timedelta
 from workflows.api.child import Child
 from workflows.reconcile.decision import Write, WriteOperation, patch
 from workflows.reconcile.observed import Observed, reference_to
-from workflows.reconcile.times import parsed, rfc3339, share
+from workflows.reconcile.times import jitter_fraction, parse_rfc3339, rfc3339
 
 PAUSE = timedelta(seconds=30)
 """The shortest pause. Each child adds up to as much again, so that the children of many orders are spread out."""
@@ -43,7 +43,7 @@ class RetryAttempts:
 
     def last(self, child: Child, now: datetime) -> datetime | None:
         """Returns the time of the last attempt. A time in the future comes from a wrong clock, and is ignored."""
-        time = parsed(child.metadata.annotations.get(self.time_key, ""))
+        time = parse_rfc3339(child.metadata.annotations.get(self.time_key, ""))
         if time is None or time > now:
             return None
         return time
@@ -58,7 +58,7 @@ class RetryAttempts:
             # A manual resync was requested after the last attempt, so retry without waiting for the backoff.
             return True
         latest = max(filter(None, (last, failed_at)), default=None)
-        return latest is None or seen.now - latest > PAUSE * (1 + share(child.metadata.uid))
+        return latest is None or seen.now - latest > PAUSE * (1 + jitter_fraction(child.metadata.uid))
 
     def with_another(self, child: Child, now: datetime) -> dict[str, str]:
         """Returns the annotations that record one more attempt."""

@@ -38,20 +38,20 @@ _OUR_REASONS = frozenset(
 )
 
 
-def set_by_hand(before: Condition | None) -> Verdict | None:
+def manually_set_verdict(before: Condition | None) -> Verdict | None:
     """Returns the present condition as a verdict if a person has set it, and otherwise None."""
     if before is None or before.reason in _OUR_REASONS or before.status not in ("True", "False"):
         return None
     return Verdict(type=_TYPE, status=before.status == "True", reason=before.reason, message=before.message)
 
 
-def without_check(plane: ControlPlane, before: Condition | None) -> Verdict | None:
+def verdict_without_check(plane: ControlPlane, before: Condition | None) -> Verdict | None:
     """Returns the verdict of a plane that has no database or has passed the check. None if the check is due."""
     if not plane.issues_credentials:
         message = "The ControlPlane does not issue database credentials, so OpenBao needs no connection to MariaDB."
         return Verdict(type=_TYPE, status=True, reason=reasons.NO_DATABASE, message=message)
     if before is not None and before.reason == reasons.ONBOARDED:
-        return onboarded(plane)
+        return onboarded_verdict(plane)
     return None
 
 
@@ -74,7 +74,7 @@ def store_missing(plane: ControlPlane, unwritten: str) -> Verdict:
 def decide_certificate(plane: ControlPlane, seen: Observed) -> Decision:
     """Requests the client certificate for OpenBao. The verdict is True once it has been issued."""
     if not database_engine.missing_client_keys(plane.namespace, seen):
-        return Decision(verdict=onboarded(plane))
+        return Decision(verdict=onboarded_verdict(plane))
 
     body = database_engine.certificate(plane.namespace)
     message = f"Secret {plane.namespace}/{CLIENT} has not been issued yet; see {mention(body)} and its ClusterIssuer."
@@ -84,13 +84,13 @@ def decide_certificate(plane: ControlPlane, seen: Observed) -> Decision:
     return waiting
 
 
-def checking_role(plane: ControlPlane) -> tuple[str, Role]:
+def connection_test_role(plane: ControlPlane) -> tuple[str, Role]:
     """Returns name and body of the temporary OpenBao role for the check. Its statements change nothing in MariaDB."""
     role = database_engine.statement_role(plane.keystone_namespace, "DO 0")
     return f"order.{plane.namespace}.plane-check", role
 
 
-def unchecked_while_paused() -> Verdict:
+def paused_verdict() -> Verdict:
     message = (
         "The connection from OpenBao to MariaDB is not tested while the ControlPlane is paused. Unpause the"
         " ControlPlane to run the test."
@@ -98,7 +98,7 @@ def unchecked_while_paused() -> Verdict:
     return not_ready(_TYPE, reasons.WAITING_FOR_ONBOARDING, message)
 
 
-def not_onboarded(plane: ControlPlane, cause: str) -> Verdict:
+def not_onboarded_verdict(plane: ControlPlane, cause: str) -> Verdict:
     command = f"c5c3-orders openbao setup-database-tenant {plane.namespace} {plane.metadata.name}"
     command += f" --kubeconfig FILE {LOGIN_OPTIONS}"
     message = (
@@ -108,7 +108,7 @@ def not_onboarded(plane: ControlPlane, cause: str) -> Verdict:
     return not_ready(_TYPE, reasons.WAITING_FOR_ONBOARDING, message)
 
 
-def onboarded(plane: ControlPlane) -> Verdict:
-    connection = database_engine.connection(plane.keystone_namespace)
+def onboarded_verdict(plane: ControlPlane) -> Verdict:
+    connection = database_engine.primary_connection_name(plane.keystone_namespace)
     message = f"OpenBao has reached the MariaDB through its connection {connection}."
     return Verdict(type=_TYPE, status=True, reason=reasons.ONBOARDED, message=message)

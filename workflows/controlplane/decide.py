@@ -17,11 +17,11 @@ from workflows.api.controlplane import ACCEPT
 from workflows.api.kinds import SECRET
 from workflows.api.plane_spec import SecretKeyRef
 from workflows.children.removal import RemovalDecision
-from workflows.children.state import decide_declared
+from workflows.children.state import decide_against_manifest
 from workflows.controlplane import logins, manifests, probe, reasons
-from workflows.controlplane.probe_input import PATIENCE, AdminProbeInput, while_probing, working
+from workflows.controlplane.probe_input import PATIENCE, AdminProbeInput, admin_ready_verdict, decide_while_probing
 from workflows.keystone import korc
-from workflows.keystone.child import retry_latched
+from workflows.keystone.child import retry_terminal_error
 from workflows.keystone.resync.probes import discard
 from workflows.logins.clouds import CACERT
 from workflows.reconcile.decision import Decision, Write, WriteOperation, write
@@ -46,7 +46,9 @@ def decide_plane(probing: AdminProbeInput, seen: Observed) -> Decision:
     # so a Keystone outage must not block their repair.
     writes = probing.korcs_writes(seen) if probing.is_recorded(seen) else ()
     if writes:
-        return while_probing(probing, seen, "Writing the Secrets that K-ORC uses to log in to Keystone.", *writes)
+        return decide_while_probing(
+            probing, seen, "Writing the Secrets that K-ORC uses to log in to Keystone.", *writes
+        )
 
     keystone_id = probe.keystone_id(probing, seen)
     if not keystone_id:
@@ -57,14 +59,14 @@ def decide_plane(probing: AdminProbeInput, seen: Observed) -> Decision:
     # Switching to a different Keystone requires manual approval, because the orders' resources are in the previous one.
     if is_another and probing.has_children and not is_accepted:
         message = _describe_another_keystone(probing, keystone_id, seen)
-        return probe.until_next_probe(
+        return probe.fail_until_next_probe(
             probing, manifests.probe_by_name(children), seen, reasons.KEYSTONE_MISMATCH, message
         )
 
     if is_another or not probing.is_recorded(seen):
         writes = _delete_domain_import(probing, seen) if is_another else ()
         recording = _record_verified_credential(probing, keystone_id, seen)
-        return while_probing(probing, seen, "Recording the verified admin credential.", *writes, recording)
+        return decide_while_probing(probing, seen, "Recording the verified admin credential.", *writes, recording)
 
     return _decide_domain(probing, seen)
 
@@ -138,7 +140,7 @@ def _record_verified_credential(probing: AdminProbeInput, keystone_id: str, seen
     )
     return write(
         WriteOperation.APPLY,
-        manifests.record(probing.children, record),
+        manifests.verified_credential_lease(probing.children, record),
         log="switched to the verified admin credential",
     )
 
@@ -166,13 +168,13 @@ def _domain_in_use(probing: AdminProbeInput, seen: Observed) -> str:
     if domain is not None:
         if imported_name := domain.status.resource.get("name"):
             return str(imported_name)
-        if korc.pending_external(domain):
+        if korc.import_found_nothing(domain):
             # Keystone has no such domain. Allow the spec to change, because the recorded name may be a typo.
             return ""
     record = probing.record(seen)
     if record is None or not probing.has_children:
         return ""
-    return probed_login.as_probed(probing.plane, record).admin_domain
+    return probed_login.with_verified_credential(probing.plane, record).admin_domain
 
 
 def _delete_domain_import(probing: AdminProbeInput, seen: Observed) -> tuple[Write, ...]:
@@ -190,19 +192,19 @@ def _decide_domain(probing: AdminProbeInput, seen: Observed) -> Decision:
     domain = seen.of(body)
     # Create or update only our own Domain import. One that lacks the ControlPlane's labels is used unchanged.
     if domain is None or children.marks.own(domain.metadata):
-        state = decide_declared(body, children.marks, seen)
+        state = decide_against_manifest(body, children.marks, seen)
         if domain is None or not state.ready:
             return _wait_for_korc(state.message, *state.writes)
-    if korc.pending_external(domain):
+    if korc.import_found_nothing(domain):
         message = f"Keystone has no domain {probing.plane.admin_domain!r}; see spec.korc.adminCredential.domainName."
         return _wait_for_korc(message, linger=False)
-    if korc.vanished(domain) and children.marks.own(domain.metadata):
+    if korc.is_deleted_in_keystone(domain) and children.marks.own(domain.metadata):
         # Make K-ORC retry, because the 404 may have come from a gateway instead of Keystone.
-        retry = retry_latched(domain, seen)
+        retry = retry_terminal_error(domain, seen)
         return _wait_for_korc(retry.message, *retry.writes)
     if not korc.up_to_date(domain):
-        return _wait_for_korc(f"{mention(body)} is not Available yet. {korc.quoted(domain)}")
-    return Decision(verdict=working(probing, seen, until=seen.now + INTERVAL))
+        return _wait_for_korc(f"{mention(body)} is not Available yet. {korc.quote_latest_message(domain)}")
+    return Decision(verdict=admin_ready_verdict(probing, seen, until=seen.now + INTERVAL))
 
 
 def _wait_for_korc(message: str, *writes: Write, linger: bool = True) -> Decision:

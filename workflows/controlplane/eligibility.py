@@ -27,7 +27,7 @@ It renews every two seconds, and the margin allows for clock skew.
 """
 
 
-def is_servable(plane: Body) -> bool:
+def is_manageable(plane: Body) -> bool:
     if _is_managed_by_cobaltcore(plane):
         return False
     spec = plane.get("spec") or {}
@@ -43,7 +43,7 @@ def has_only_infrastructure(spec: Spec) -> bool:
     return "database" in infrastructure or "messaging" in infrastructure
 
 
-def duplicate(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None:
+def check_duplicate_plane(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None:
     """Returns a False condition if another ControlPlane in the namespace takes precedence, and otherwise None.
 
     Two External ControlPlanes in one namespace would overwrite each other's Secret for K-ORC.
@@ -61,7 +61,7 @@ def duplicate(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None
     return not_ready(reasons.ADMIN_CREDENTIAL_READY, reasons.DUPLICATE, message)
 
 
-def duplicate_database(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None:
+def check_duplicate_database(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None:
     """Returns a False condition if another ControlPlane's database in the namespace takes precedence, or else None.
 
     OpenBao has only one database connection for each namespace.
@@ -78,7 +78,7 @@ def duplicate_database(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdi
     return not_ready(reasons.DB_CREDENTIALS_READY, reasons.DUPLICATE, message)
 
 
-def reference_running(condition: str, lease: Body | None, now: datetime) -> Verdict | None:
+def check_cobaltcore_running(condition: str, lease: Body | None, now: datetime) -> Verdict | None:
     """Returns a False condition while CobaltCore's operator is running, as its leader election's Lease shows."""
     if lease is None:
         return None

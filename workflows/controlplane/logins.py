@@ -21,16 +21,16 @@ import yaml
 
 from workflows.api.controlplane import ControlPlane
 from workflows.children.manifests import Manifests
-from workflows.children.state import as_declared
+from workflows.children.state import matches_manifest
 from workflows.controlplane import manifests, reasons
 from workflows.delivery.secret import applied_keys
 from workflows.logins import clouds
-from workflows.logins.delivery import no_authority
+from workflows.logins.delivery import describe_missing_ca
 from workflows.reconcile.decision import Write, WriteOperation, write
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Body, Observed, fingerprint, mention
 from workflows.reconcile.ownership import includes
-from workflows.reconcile.settings import plane_update
+from workflows.reconcile.settings import plane_update_command
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 PASSWORD_SECRET = "keystone-admin"  # noqa: S105
@@ -79,7 +79,7 @@ def secret_names(plane: ControlPlane) -> set[str]:
     return names - {""}
 
 
-def has_whole_file(plane: ControlPlane) -> bool:
+def uses_clouds_yaml(plane: ControlPlane) -> bool:
     """True if `passwordSecretRef` names a `clouds.yaml` instead of a password."""
     _, key = password_ref(plane)
     return key == clouds.DOCUMENT
@@ -100,22 +100,23 @@ def check_source(plane: ControlPlane, source: LoginSource, bundle: str) -> Verdi
     elif not source.text.rstrip("\r\n"):
         return _login_missing(
             f"Secret {plane.namespace}/{name} is missing or has no {key}; spec.korc.adminCredential.passwordSecretRef"
-            f" refers to it. To create it from the admin's clouds.yaml, run {plane_update(plane.key, '--credential')}."
+            f" refers to it. To create it from the admin's clouds.yaml, run"
+            f" {plane_update_command(plane.key, '--credential')}."
         )
-    elif has_whole_file(plane):
+    elif uses_clouds_yaml(plane):
         fault = _describe_spec_mismatch(plane, source.text) or _describe_interface_mismatch(plane, source.text)
         if fault:
             return _login_error(f"Secret {plane.namespace}/{name} does not match the ControlPlane. Its {fault}.")
 
     _, bundle_ref = plane.keystone_bundle
     if bundle_ref.name and not bundle:
-        return _login_missing(no_authority(plane))
+        return _login_missing(describe_missing_ca(plane))
     return None
 
 
-def values_of(plane: ControlPlane, source: LoginSource, bundle: str) -> LoginValues:
+def build_secret_values(plane: ControlPlane, source: LoginSource, bundle: str) -> LoginValues:
     """Builds the login from a source that `check_source` has accepted. `bundle` is the CA that the plane names."""
-    is_document = source.is_korcs or has_whole_file(plane)
+    is_document = source.is_korcs or uses_clouds_yaml(plane)
     document = source.text if is_document else _render_clouds_yaml(plane, source.text)
     tenants_authority = bundle or source.authority
     korcs_authority = source.authority if source.is_korcs else tenants_authority
@@ -148,7 +149,7 @@ def check_korcs_secrets(children: Manifests, content: Mapping[str, str], seen: O
 
     content  the fingerprint of each value that the Secrets should have
     """
-    for body in manifests.korcs_logins(children):
+    for body in manifests.korc_credential_secrets(children):
         live = seen.of(body)
         if live is None:
             continue
@@ -170,7 +171,7 @@ def secret_writes(
             writes.append(write(WriteOperation.APPLY, body))
         elif children.marks.own(live.metadata):
             has_content = includes(live.data, content) and applied_keys(live.metadata) <= content.keys()
-            if not has_content or not as_declared(live, body):
+            if not has_content or not matches_manifest(live, body):
                 writes.append(write(WriteOperation.APPLY, body))
     return tuple(writes)
 
@@ -212,7 +213,7 @@ def _describe_foreign(children: Manifests, secret: Body) -> str:
     labels = " ".join(f"{key}={value}" for key, value in children.marks.labels.items())
     command = f"kubectl -n {meta['namespace']} label secret {meta['name']} --overwrite {labels}"
     remedy = f"To let the operator overwrite it: {command}"
-    if secret != manifests.writing_login(children):
+    if secret != manifests.korc_write_secret(children):
         remedy = f"Specify a different Secret in spec.korc.adminCredential.cloudCredentialsRef. {remedy}"
     return (
         f"{mention(secret)} contains a different credential and lacks the ControlPlane's labels, so the operator does"
@@ -252,7 +253,7 @@ def _describe_spec_mismatch(plane: ControlPlane, document: str) -> str:
     if _without_api_version(_scalar_text(auth.get("auth_url"))) != _without_api_version(plane.auth_url):
         return (
             f"auth_url differs from spec.services.keystone.external.authURL, {plane.auth_url}, which tenants receive."
-            f" To set the same URL in both, run {plane_update(plane.key, '--auth-url URL')}"
+            f" To set the same URL in both, run {plane_update_command(plane.key, '--auth-url URL')}"
         )
     region = _scalar_text(cloud.get("region_name"))
     if region != plane.region:

@@ -19,7 +19,7 @@ from workflows.api.meta import Meta
 from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE, tenant_store
 from workflows.children.manifests import Manifests
 from workflows.keystone import lookup
-from workflows.keystone.manifests import imported
+from workflows.keystone.manifests import import_manifest
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import OwnershipMarks
 
@@ -49,20 +49,20 @@ def marks(plane: OrderRef, _uid: str) -> OwnershipMarks:
     return _PlaneMarks(labels={NAME_LABEL: plane.name, NAMESPACE_LABEL: plane.namespace}, prefix=f"{plane.name}-")
 
 
-def writing_login(children: Manifests) -> dict[str, Any]:
+def korc_write_secret(children: Manifests) -> dict[str, Any]:
     """Returns the Secret with which K-ORC creates and deletes resources."""
     return _secret(children, children.plane.managed_cred_ref["secretName"])
 
 
-def reading_login(children: Manifests) -> dict[str, Any]:
+def korc_read_secret(children: Manifests) -> dict[str, Any]:
     """Returns the Secret with which K-ORC resolves imports."""
     return _secret(children, children.plane.cred_ref["secretName"])
 
 
-def korcs_logins(children: Manifests) -> tuple[dict[str, Any], ...]:
+def korc_credential_secrets(children: Manifests) -> tuple[dict[str, Any], ...]:
     """Returns the Secrets for writing and for reading, or just one if the plane names the same Secret for both."""
-    writing = writing_login(children)
-    reading = reading_login(children)
+    writing = korc_write_secret(children)
+    reading = korc_read_secret(children)
     return (writing,) if reading == writing else (writing, reading)
 
 
@@ -77,7 +77,7 @@ def probe_secret(children: Manifests, digest: str) -> dict[str, Any]:
 
 
 def domain(children: Manifests) -> dict[str, Any]:
-    return imported(children, KORC_DOMAIN, "domain-default", {"name": children.plane.admin_domain})
+    return import_manifest(children, KORC_DOMAIN, "domain-default", {"name": children.plane.admin_domain})
 
 
 def probe(children: Manifests, digest: str = "", keystone_id: str = "") -> dict[str, Any]:
@@ -93,13 +93,13 @@ def probe_by_name(children: Manifests, digest: str = "") -> dict[str, Any]:
     return _probe(children, "admin-role", digest, {"filter": {"name": "admin"}})
 
 
-def record(children: Manifests, login: probed_login.ProbedLogin | None = None) -> dict[str, Any]:
+def verified_credential_lease(children: Manifests, login: probed_login.ProbedLogin | None = None) -> dict[str, Any]:
     """Returns the Lease that records the login which last passed its probe."""
     text = login.model_dump_json(by_alias=True) if login else ""
     return children.child(LEASE, probed_login.SUFFIX, {probed_login.RECORD: text})
 
 
-def refusal_record(children: Manifests, digest: str = "", message: str = "") -> dict[str, Any]:
+def rejected_credential_lease(children: Manifests, digest: str = "", message: str = "") -> dict[str, Any]:
     """Returns the Lease that records that Keystone has refused the login with this digest."""
     return children.child(LEASE, "refused-login", {LOGIN: digest, REFUSAL: message})
 
@@ -126,4 +126,4 @@ def _secret(children: Manifests, name: str) -> dict[str, Any]:
 def _probe(children: Manifests, suffix: str, digest: str, import_: dict[str, Any]) -> dict[str, Any]:
     body = children.child(KORC_ROLE, f"{suffix}{lookup.PROBE}", {LOGIN: digest})
     cloud = {"secretName": probe_secret(children, digest)["metadata"]["name"], "cloudName": children.plane.cloud_name}
-    return lookup.importing(body, cloud, import_)
+    return lookup.with_import_spec(body, cloud, import_)

@@ -18,12 +18,18 @@ from workflows.children.manifests import Manifests
 from workflows.children.state import foreign_or_deleting
 from workflows.controlplane import logins, manifests, reasons
 from workflows.controlplane.manifests import LOGIN
-from workflows.controlplane.probe_input import PATIENCE, AdminProbeInput, last_success_holds, while_probing, working
+from workflows.controlplane.probe_input import (
+    PATIENCE,
+    AdminProbeInput,
+    admin_ready_verdict,
+    decide_while_probing,
+    is_last_success_valid,
+)
 from workflows.keystone import korc
 from workflows.keystone.resync.probes import discard, discard_all
 from workflows.reconcile.decision import Decision, Write, WriteOperation, write
 from workflows.reconcile.observed import Body, Observed, mention
-from workflows.reconcile.settings import plane_update
+from workflows.reconcile.settings import plane_update_command
 from workflows.reconcile.verdict import WAIT_SECONDS, Verdict, not_ready
 
 _TYPE = reasons.ADMIN_CREDENTIAL_READY
@@ -37,16 +43,16 @@ def keystone_id(probing: AdminProbeInput, seen: Observed) -> str:
     return ""
 
 
-def is_refused(probing: AdminProbeInput, seen: Observed) -> bool:
+def is_credential_rejected(probing: AdminProbeInput, seen: Observed) -> bool:
     """True if Keystone's refusal of this login is recorded."""
-    refusal = seen.of(manifests.refusal_record(probing.children))
+    refusal = seen.of(manifests.rejected_credential_lease(probing.children))
     return refusal is not None and refusal.metadata.annotations.get(LOGIN) == probing.digest
 
 
 def decide_pending(probing: AdminProbeInput, seen: Observed) -> Decision:
     """Returns the condition and the next writes while no import has found an id."""
     children = probing.children
-    if is_refused(probing, seen):
+    if is_credential_rejected(probing, seen):
         return Decision(verdict=_rejected_password_verdict(probing), writes=remove_probes(children, seen))
     if waiting := _write_probes_secret(probing, seen):
         return waiting
@@ -67,7 +73,7 @@ def decide_pending(probing: AdminProbeInput, seen: Observed) -> Decision:
     return _report_failed_probe(probing, by_name, seen, korc.ENDPOINT_UNREACHABLE, message)
 
 
-def until_next_probe(probing: AdminProbeInput, probe: Body, seen: Observed, reason: str, message: str) -> Decision:
+def fail_until_next_probe(probing: AdminProbeInput, probe: Body, seen: Observed, reason: str, message: str) -> Decision:
     """Returns a False condition. Once `probe` is a minute old, it also deletes all probes, so that new ones follow.
 
     New probes are quicker than K-ORC's own retries, whose pauses grow to 1,000 seconds.
@@ -107,12 +113,14 @@ def _write_probes_secret(probing: AdminProbeInput, seen: Observed) -> Decision |
     obstacle = foreign_or_deleting(live, children.marks) if live else None
     if live is not None and obstacle is not None:
         if not children.marks.own(live.metadata):
-            return while_probing(probing, seen, obstacle.message)
+            return decide_while_probing(probing, seen, obstacle.message)
         # The Secret is being deleted. Delete the probes too, because K-ORC keeps a finalizer on the Secret while they
         # use it.
-        return while_probing(probing, seen, obstacle.message, *remove_probes(children, seen), *discard(live, seen))
+        return decide_while_probing(
+            probing, seen, obstacle.message, *remove_probes(children, seen), *discard(live, seen)
+        )
     if writes := logins.secret_writes(children, (body,), probing.for_probe, seen):
-        return while_probing(probing, seen, f"Writing {mention(body)}.", *writes)
+        return decide_while_probing(probing, seen, f"Writing {mention(body)}.", *writes)
     return None
 
 
@@ -121,22 +129,22 @@ def _wait_for_import(probing: AdminProbeInput, body: Body, seen: Observed) -> De
     children = probing.children
     probe = seen.of(body)
     if probe is None:
-        return while_probing(probing, seen, f"Creating {mention(body)}.", write(WriteOperation.CREATE, body))
+        return decide_while_probing(probing, seen, f"Creating {mention(body)}.", write(WriteOperation.CREATE, body))
     if obstacle := foreign_or_deleting(probe, children.marks):
         writes = discard(probe, seen) if children.marks.own(probe.metadata) else ()
-        return while_probing(probing, seen, obstacle.message, *writes)
+        return decide_while_probing(probing, seen, obstacle.message, *writes)
     if probe.metadata.annotations.get(LOGIN) != probing.digest:
-        return while_probing(probing, seen, "The admin credential has changed.", *remove_probes(children, seen))
+        return decide_while_probing(probing, seen, "The admin credential has changed.", *remove_probes(children, seen))
 
     report = korc.latest_message(probe)
-    if korc.login_refused(probe) and probing.has_password:
-        refusal = manifests.refusal_record(children, probing.digest, report)
+    if korc.is_authentication_rejected(probe) and probing.has_password:
+        refusal = manifests.rejected_credential_lease(children, probing.digest, report)
         recording = write(WriteOperation.APPLY, refusal, log="Keystone rejected the admin credential")
         return Decision(verdict=_rejected_password_verdict(probing), writes=(recording,))
     if korc.is_retrying(probe):
         return _report_failed_probe(probing, body, seen, *_classify_probe_error(probing, probe))
     if korc.read_probe(probe) is korc.ImportResult.PENDING:
-        return while_probing(probing, seen, f"{mention(body)} is verifying the admin credential: {report}")
+        return decide_while_probing(probing, seen, f"{mention(body)} is verifying the admin credential: {report}")
     return None
 
 
@@ -145,9 +153,9 @@ def _report_failed_probe(probing: AdminProbeInput, body: Body, seen: Observed, r
 
     The delay bridges a short outage, because a False condition stops all orders of the plane.
     """
-    if last_success_holds(probing, seen) and seen.now < _probe_deadline(body, seen):
-        return Decision(verdict=working(probing, seen, requeue_after=WAIT_SECONDS))
-    return until_next_probe(probing, body, seen, reason, message)
+    if is_last_success_valid(probing, seen) and seen.now < _probe_deadline(body, seen):
+        return Decision(verdict=admin_ready_verdict(probing, seen, requeue_after=WAIT_SECONDS))
+    return fail_until_next_probe(probing, body, seen, reason, message)
 
 
 def _classify_probe_error(probing: AdminProbeInput, probe: Child) -> tuple[str, str]:
@@ -155,12 +163,12 @@ def _classify_probe_error(probing: AdminProbeInput, probe: Child) -> tuple[str, 
     plane = probing.plane
     report = korc.latest_message(probe)
     status = korc.http_status(report)
-    if korc.login_refused(probe):
+    if korc.is_authentication_rejected(probe):
         message = (
             f"Keystone rejected the application credential of {plane.admin_user!r}. Its secret may be wrong, it may"
             " have expired, or its user or project may be disabled. With disable_user_account_days_inactive, Keystone"
             " disables a user who only uses application credentials, unless it has the option ignore_user_inactivity."
-            f" To replace the credential, run {plane_update(plane.key, '--credential')}. K-ORC: {report}"
+            f" To replace the credential, run {plane_update_command(plane.key, '--credential')}. K-ORC: {report}"
         )
         return korc.AUTHENTICATION_FAILED, message
     if status == 403:
@@ -182,7 +190,7 @@ def _rejected_password_verdict(probing: AdminProbeInput) -> Verdict:
     plane = probing.plane
     message = (
         f"Keystone rejected the password of {plane.admin_user!r}. The operator does not retry, because that could lock"
-        f" the admin out. Replace the credential with {plane_update(plane.key, '--credential')}, or run"
+        f" the admin out. Replace the credential with {plane_update_command(plane.key, '--credential')}, or run"
         f" `c5c3-orders resync ControlPlane:{plane.key}` once Keystone accepts it again."
     )
     return not_ready(_TYPE, korc.AUTHENTICATION_FAILED, message, None)

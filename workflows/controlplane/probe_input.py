@@ -59,8 +59,8 @@ class AdminProbeInput:
 
     def record(self, seen: Observed) -> probed_login.ProbedLogin | None:
         """Returns the login that last passed its probe, or None if none is recorded."""
-        lease = seen.of(manifests.record(self.children))
-        return probed_login.parsed(lease.metadata.annotations) if lease else None
+        lease = seen.of(manifests.verified_credential_lease(self.children))
+        return probed_login.record_from_annotations(lease.metadata.annotations) if lease else None
 
     def is_recorded(self, seen: Observed) -> bool:
         record = self.record(seen)
@@ -68,32 +68,34 @@ class AdminProbeInput:
 
     def korcs_writes(self, seen: Observed) -> tuple[Write, ...]:
         """Returns the writes that put this login into K-ORC's Secrets."""
-        return logins.secret_writes(self.children, manifests.korcs_logins(self.children), self.for_korc, seen)
+        return logins.secret_writes(
+            self.children, manifests.korc_credential_secrets(self.children), self.for_korc, seen
+        )
 
 
-def last_success_holds(probing: AdminProbeInput, seen: Observed) -> bool:
+def is_last_success_valid(probing: AdminProbeInput, seen: Observed) -> bool:
     """True if the last probe has succeeded, and K-ORC and the orders still have the login that it probed."""
     if probing.before is None or probing.before.status != "True":
         return False
     if probing.record(seen) is None:
         # Earlier releases did not record the verified credential. Trust their result only if the spec and K-ORC's
         # Secrets are unchanged.
-        return probed_login.is_true_for_spec(probing.plane) and not probing.korcs_writes(seen)
+        return probed_login.is_ready_for_current_spec(probing.plane) and not probing.korcs_writes(seen)
     if probing.is_korcs:
         # K-ORC reads this Secret directly, so any edit to it invalidates the last successful probe.
         return probing.is_recorded(seen)
     return True
 
 
-def while_probing(probing: AdminProbeInput, seen: Observed, message: str, *writes: Write) -> Decision:
+def decide_while_probing(probing: AdminProbeInput, seen: Observed, message: str, *writes: Write) -> Decision:
     """Returns a decision with these writes, for the time in which the current probe has no result yet.
 
     The condition keeps the result of the previous probe. If there is none, or it is outdated, the condition is False
     with `message`.
     """
     before = probing.before
-    if last_success_holds(probing, seen):
-        verdict = working(probing, seen, requeue_after=WAIT_SECONDS)
+    if is_last_success_valid(probing, seen):
+        verdict = admin_ready_verdict(probing, seen, requeue_after=WAIT_SECONDS)
     elif before is not None and before.reason in _UNTIL_NEXT_RESULT and not _is_outdated_rejection(probing, before):
         verdict = not_ready(_TYPE, before.reason, before.message)
     else:
@@ -109,12 +111,12 @@ def _is_outdated_rejection(probing: AdminProbeInput, before: Condition) -> bool:
     return probing.has_password and before.reason == korc.AUTHENTICATION_FAILED
 
 
-def working(
+def admin_ready_verdict(
     probing: AdminProbeInput, seen: Observed, *, requeue_after: float | None = None, until: datetime | None = None
 ) -> Verdict:
     """Returns the True condition. Its message names the recorded login, so that a new login wakes the orders."""
     record = probing.record(seen)
-    plane = probed_login.as_probed(probing.plane, record)
+    plane = probed_login.with_verified_credential(probing.plane, record)
     message = f"K-ORC logs in to {plane.auth_url} as {plane.admin_user!r}, in region {plane.region!r}."
     if record is not None:
         message += f" Orders use the verified admin credential (digest {record.digest})."

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from workflows.api.meta import find
+from workflows.api.meta import find_condition
 from workflows.api.orders.credentialrotation import CredentialRotationSpec, CredentialRotationStatus
 from workflows.credentialrotation import reasons
 from workflows.credentialrotation.targets import RotationTarget, false_verdict
@@ -56,7 +56,7 @@ def _decide_started_rotation(status: CredentialRotationStatus, target: RotationT
     """
     if not status.replaces:
         # No credential is waiting to be replaced, so the requested rotation has finished.
-        ready = find(status.conditions, reasons.READY)
+        ready = find_condition(status.conditions, reasons.READY)
         if ready is not None and ready.reason == reasons.TRIGGERED:
             return _report_replaced(target)
         return _report_done(

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 
 from workflows.api.child import Child
 from workflows.api.controlplane import PAUSED, ControlPlane, is_paused
-from workflows.api.meta import Condition, find, is_true
+from workflows.api.meta import Condition, find_condition, is_condition_true
 from workflows.api.orders.keystoneservice import AccountStatus, KeystoneServiceSpec
 from workflows.credentialrotation import reasons
 from workflows.keystone import korc
-from workflows.logins.generations import failed
+from workflows.logins.generations import has_failed_permanently
 from workflows.reconcile import gates
 from workflows.reconcile.observed import Body
 from workflows.reconcile.ownership import OwnershipMarks
@@ -73,7 +73,7 @@ def admin_credential_name(plane: ControlPlane) -> str:
     return f"{plane.metadata.name}-admin-app-credential"
 
 
-def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -> RotationTarget:
+def admin_credential_target(plane: ControlPlane, live: Child | None, *, served: bool) -> RotationTarget:
     """Describes the application credential with which CobaltCore's K-ORC logs in as the plane's admin.
 
     live    its K-ORC ApplicationCredential
@@ -93,7 +93,7 @@ def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -
     blocker = None
     if live.deleting:
         blocker = false_verdict(reasons.WAITING_FOR_CREDENTIAL, f"{title} is being deleted.")
-    elif not is_true(plane.status.conditions, "KORCReady"):
+    elif not is_condition_true(plane.status.conditions, "KORCReady"):
         blocker = false_verdict(
             reasons.WAITING_FOR_CREDENTIAL, f"ControlPlane {plane.key} does not report KORCReady=True."
         )
@@ -107,7 +107,7 @@ def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -
     )
 
 
-def account(
+def account_target(
     service: Body, plane: ControlPlane, marks: OwnershipMarks, user: Child | None, credentials: Mapping[int, Child]
 ) -> RotationTarget | Verdict:
     """Describes the password or application credential that a KeystoneService delivers.
@@ -129,16 +129,16 @@ def account(
     else:
         noun = "application credential"
         generation = reported.application_credential.generation if reported.application_credential else None
-        last_failed = max((number for number, child in credentials.items() if failed(child)), default=0)
+        last_failed = max((number for number, child in credentials.items() if has_failed_permanently(child)), default=0)
         state = f"{reported.password_generation or 0}/{last_failed}"
 
     conditions = tuple(Condition.model_validate(raw) for raw in status.get("conditions") or ())
-    ready = find(conditions, "AccountReady")
+    ready = find_condition(conditions, "AccountReady")
     not_made_yet = false_verdict(
         reasons.WAITING_FOR_ACCOUNT, f"The account of KeystoneService {key} has no {noun} yet."
     )
     blocker = None
-    if gate := gates.admin_credential(plane):
+    if gate := gates.check_admin_credential(plane):
         blocker = false_verdict(gate.reason, gate.message)
     elif not generation:
         blocker = not_made_yet

@@ -9,7 +9,7 @@ from typing import Any
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
-from workflows.reconcile.gates import GateFailure, assignment
+from workflows.reconcile.gates import GateFailure, check_namespace_assigned
 from workflows.reconcile.order import OrderRef
 
 Location = tuple[str, str, str]
@@ -49,7 +49,7 @@ class PlaneRequirements:
     awaits       the reasons with which an order waits for each dependency. The watcher ends these waits
     """
 
-    consent: Callable[[OrderRef, str, ControlPlane | None], GateFailure | None] = assignment
+    consent: Callable[[OrderRef, str, ControlPlane | None], GateFailure | None] = check_namespace_assigned
     gates: tuple[Callable[[ControlPlane], GateFailure | None], ...] = ()
     ignores: tuple[str, ...] = ()
     remote_only: tuple[str, ...] = ()

@@ -17,10 +17,10 @@ from datetime import datetime
 
 from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET, SECRET
-from workflows.api.meta import Condition, is_true
+from workflows.api.meta import Condition, is_condition_true
 from workflows.api.replay import replayed
 from workflows.children.manifests import Manifests
-from workflows.children.state import ChildState, Phase, decide_declared
+from workflows.children.state import ChildState, Phase, decide_against_manifest
 from workflows.delivery import pending_backup, secret
 from workflows.delivery.external_secrets import push_spec, ready_detail, source_deleted
 from workflows.delivery.secret import WantedSecret, decide_secret, delivered_secret
@@ -150,7 +150,7 @@ def _is_backup_pending(delivery: Delivery, seen: Observed) -> bool:
 
 
 def _check_source(delivery: Delivery, seen: Observed) -> Decision | None:
-    state = decide_declared(delivery.source, delivery.children.marks, seen)
+    state = decide_against_manifest(delivery.source, delivery.children.marks, seen)
     if not state.ready or state.child is None:
         return _not_ready(state)
     if not includes(state.child.data, delivery.content):
@@ -171,7 +171,7 @@ def _check_backup(delivery: Delivery, seen: Observed) -> Decision | None:
     stem = f"c5c3.io/{delivery.inputs.ref.kind.lower()}-push"
     synced_before = _previously_synced_version(live, stem, digest)
     push = delivery.push({f"{stem}-hash": digest, f"{stem}-synced-before": synced_before})
-    state = decide_declared(push, delivery.children.marks, seen)
+    state = decide_against_manifest(push, delivery.children.marks, seen)
     if not state.ready or live is None:
         return _not_ready(state)
 
@@ -180,7 +180,7 @@ def _check_backup(delivery: Delivery, seen: Observed) -> Decision | None:
         # External Secrets has stopped syncing this PushSecret permanently. Delete it so that it is recreated.
         return _report_backup_not_synced(message, write(WriteOperation.DELETE, push, exact=True))
     has_synced_since = live.status.synced_resource_version not in ("", synced_before)
-    if has_synced_since and is_true(live.status.conditions, "Ready"):
+    if has_synced_since and is_condition_true(live.status.conditions, "Ready"):
         return None
     return _report_backup_not_synced(message)
 

@@ -84,7 +84,7 @@ class DatabaseTenant:
     @property
     def name(self) -> str:
         """The name of the connection and of Keystone's role on it."""
-        return database_engine.connection(self.keystone_namespace)
+        return database_engine.primary_connection_name(self.keystone_namespace)
 
     def connections(self, password: str) -> dict[str, dict[str, Any]]:
         """Returns all connections by their names: first the one to the primary, and then one for each server."""
@@ -103,7 +103,7 @@ class DatabaseTenant:
             body = self._connection(server.address, _SHORT_WAITS, password)
             if body["tls_ca"]:
                 body["tls_server_name"] = server.host
-            connections[database_engine.server_connection(self.keystone_namespace, number)] = body
+            connections[database_engine.server_connection_name(self.keystone_namespace, number)] = body
         return connections
 
     def _connection(self, address: str, parameters: dict[str, str], password: str) -> dict[str, Any]:
@@ -141,7 +141,7 @@ def ca_secret_name(database: Database) -> str:
     return database.tls.ca_bundle_secret_ref.name if database.tls.enabled else ""
 
 
-def tenant_of(
+def build_database_tenant(
     plane: ControlPlane,
     mariadb_spec: Mapping[str, Any],
     ca_secret: Mapping[str, Any] | None,

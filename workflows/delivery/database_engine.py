@@ -45,30 +45,30 @@ def missing_client_keys(plane_namespace: str, seen: Observed) -> list[str]:
     return [key for key in CLIENT_KEYS if not values.get(key)]
 
 
-def connection(keystone_namespace: str) -> str:
+def primary_connection_name(keystone_namespace: str) -> str:
     """Returns the name of OpenBao's connection to the plane's MariaDB, which the onboarding has created."""
     return f"keystone-{keystone_namespace}"
 
 
-def server_connection(keystone_namespace: str, number: int) -> str:
+def server_connection_name(keystone_namespace: str, number: int) -> str:
     """Returns the name of the connection to one server of a replicated MariaDB. No namespace has a dot in its name."""
-    return f"{connection(keystone_namespace)}.{number}"
+    return f"{primary_connection_name(keystone_namespace)}.{number}"
 
 
-def on_server(role: Role, number: int) -> Role:
+def role_for_server(role: Role, number: int) -> Role:
     """Returns the same role for one server. Its statements must not write, because the server may be a replica."""
-    return {**role, "db_name": server_connection(keystone_namespace_of(role), number)}
+    return {**role, "db_name": server_connection_name(keystone_namespace_of(role), number)}
 
 
 def keystone_namespace_of(role: Role) -> str:
     """Returns the namespace after which the role's connection is named."""
-    return str(role["db_name"]).removeprefix(connection(""))
+    return str(role["db_name"]).removeprefix(primary_connection_name(""))
 
 
 def statement_role(keystone_namespace: str, *statements: str) -> Role:
     """Returns a role that only runs these SQL statements. OpenBao runs them when the role's credential is read."""
     return {
-        "db_name": connection(keystone_namespace),
+        "db_name": primary_connection_name(keystone_namespace),
         "creation_statements": list(statements),
         # This role creates no user, so OpenBao's default revocation statements would fail.
         "revocation_statements": ["DO 0"],
@@ -77,7 +77,7 @@ def statement_role(keystone_namespace: str, *statements: str) -> Role:
     }
 
 
-def block(body: str) -> str:
+def compound_statement(body: str) -> str:
     """Returns a compound statement for a role. It is the text of a JSON list, because OpenBao splits others at `;`."""
     return json.dumps([f"BEGIN NOT ATOMIC {' '.join(body.split())} END"])
 

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from workflows.api.meta import Condition, find
+from workflows.api.meta import Condition, find_condition
 from workflows.api.rotation import Lifetime
 from workflows.declaration.kind import OrderKind
 from workflows.declaration.references import Spec
@@ -67,7 +67,7 @@ def expiry_of(kind: OrderKind, spec: Spec, status: Mapping[str, Any], *, deleted
 
 
 def _unready_since(conditions: tuple[Condition, ...]) -> datetime | None:
-    ready = find(conditions, READY)
+    ready = find_condition(conditions, READY)
     if ready is None or ready.status == "True":
         return None
     return ready.last_transition_time

@@ -14,11 +14,11 @@ from typing import Any, NamedTuple
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.meta import find
+from workflows.api.meta import find_condition
 from workflows.children import state
 from workflows.reconcile.decision import Write, annotate
 from workflows.reconcile.observed import Body
-from workflows.reconcile.times import parsed
+from workflows.reconcile.times import parse_rfc3339
 
 SOURCE_DELETED = "SourceDeleted"
 """The reason of a PushSecret that stopped because its source was missing (External Secrets chart 2.3 and later)."""
@@ -41,7 +41,7 @@ def push_spec(plane: ControlPlane, source: str, remote_key: str) -> dict[str, An
 
 def source_deleted(pushed: Child) -> bool:
     """True if the PushSecret has stopped for good because its source was missing. Replacing it loses no data."""
-    ready = find(pushed.status.conditions, "Ready")
+    ready = find_condition(pushed.status.conditions, "Ready")
     return ready is not None and ready.status == "False" and ready.reason == SOURCE_DELETED
 
 
@@ -81,6 +81,6 @@ def preflight(body: Body, live: Child, subject: str, now: datetime) -> Preflight
     age = unix_now - requested_at
     if synced == recorded[2]:
         return Preflight(request, age, pending=True)
-    refreshed = parsed(live.status.refresh_time)
+    refreshed = parse_rfc3339(live.status.refresh_time)
     answered_at = max(requested_at, refreshed.timestamp() if refreshed else 0)
     return Preflight(request, age, passed=unix_now - answered_at < _VALID_SECONDS)

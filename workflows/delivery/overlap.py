@@ -22,7 +22,7 @@ from workflows.api.kinds import SECRET, Kind
 from workflows.api.rotation import CredentialStatus, Schedule
 from workflows.children.manifests import Manifests
 from workflows.reconcile.observed import Body, Observed, fingerprint
-from workflows.reconcile.times import nearest
+from workflows.reconcile.times import earliest_future_time
 
 CREDENTIAL = "credential-v"
 VALUE = "secret-v"
@@ -143,7 +143,9 @@ class OverlappingRotation:
     @property
     def next_date(self) -> datetime | None:
         """Returns the time of the next rotation, expiry or end of a grace period, whichever comes first."""
-        return nearest(self.seen.now, self.replace_at, self.status.previous_delete_at, self.status.expires_at)
+        return earliest_future_time(
+            self.seen.now, self.replace_at, self.status.previous_delete_at, self.status.expires_at
+        )
 
     @property
     def due(self) -> bool:

@@ -27,7 +27,7 @@ class _PushSecretPolicy(RetryingControllerPolicy):
         if sweep.plane is None:
             # Delete the PushSecret now, because the teardown is not retried once the ControlPlane is gone.
             return ChildState(phase=Phase.READY)
-        return store.decide_restored(child)
+        return store.restore_deletion_policy(child)
 
     def failed_at(self, child: Child) -> datetime | None:
         if child.metadata.finalizers and not child.status.conditions and not child.deleting:
@@ -37,7 +37,7 @@ class _PushSecretPolicy(RetryingControllerPolicy):
 
     def while_deleting(self, child: Child, sweep: RemovalScope) -> tuple[Write, ...]:
         body = reference_to(child)
-        if not (store.deletes_copy(child) and ObjectKey.of(body) in sweep.seen.stranded):
+        if not (store.deletes_openbao_copy(child) and ObjectKey.of(body) in sweep.seen.stranded):
             return ()
         log = "unblocked the deletion of a PushSecret whose store no longer exists; its data remains in OpenBao"
         return (patch(body, {"spec": {"deletionPolicy": "None"}}, act=WriteOperation.DETACH, log=log),)
@@ -56,6 +56,6 @@ def overdue_pushes(marks: OwnershipMarks, seen: Observed, grace: timedelta = STO
         deleted_at = child.metadata.deletion_timestamp
         if deleted_at is None or seen.now - deleted_at < grace:
             continue
-        if store.deletes_copy(child) and marks.sweeps(PUSH_SECRET, child.metadata):
+        if store.deletes_openbao_copy(child) and marks.sweeps(PUSH_SECRET, child.metadata):
             overdue.append(child)
     return overdue

@@ -12,13 +12,13 @@ from workflows.api.kinds import SECRET
 from workflows.api.meta import Meta
 from workflows.api.secret import secret_name
 from workflows.children.declared import ChildDeclaration, ChildLocation
-from workflows.children.state import as_declared
+from workflows.children.state import matches_manifest
 from workflows.reconcile.decision import Decision, WriteOperation, write
-from workflows.reconcile.inherited import InheritedMetadata, outdated
-from workflows.reconcile.naming import FIELD_MANAGER, child_prefix, order_named, ownership_labels
+from workflows.reconcile.inherited import InheritedMetadata, has_obsolete_metadata
+from workflows.reconcile.naming import FIELD_MANAGER, child_prefix, order_from_labels, ownership_labels
 from workflows.reconcile.observed import Body, mention, reference
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import OwnershipMarks, includes, owners
+from workflows.reconcile.ownership import OwnershipMarks, build_owner_references, includes
 from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
 
 DELIVERY_READY = "DeliveryReady"
@@ -54,7 +54,7 @@ def delivered_secret(order: OrderRef, uid: str, namespace_uid: str, inherited: I
         "name": delivered_name(order),
         "namespace": order.namespace,
         "labels": _labels(order),
-        "ownerReferences": owners(order.kind, order.namespace, order.name, uid, namespace_uid),
+        "ownerReferences": build_owner_references(order.kind, order.namespace, order.name, uid, namespace_uid),
     }
     return inherited.onto({"kind": SECRET, "metadata": meta, "type": "Opaque"})
 
@@ -102,11 +102,11 @@ def _has_data(live: Child, wanted: WantedSecret) -> bool:
 
 
 def _has_metadata(live: Child, wanted: WantedSecret) -> bool:
-    if not wanted.marks.controls(live.metadata) or outdated(live.metadata, wanted.body):
+    if not wanted.marks.controls(live.metadata) or has_obsolete_metadata(live.metadata, wanted.body):
         return False
     # Ignore owner references in the comparison. CobaltCore formats them differently, which does not justify a write.
     ownerless = {**wanted.body, "metadata": {**wanted.body["metadata"], "ownerReferences": ()}}
-    return as_declared(live, ownerless)
+    return matches_manifest(live, ownerless)
 
 
 def _describe_outdated(wanted: WantedSecret, live: Child | None) -> str:
@@ -165,13 +165,13 @@ def _other_owning_kind(order: OrderRef, live: Meta) -> str:
             return kind
         # Check the labels too, because a restored Secret has no owner, and the Secret of a KeystoneService is owned by
         # its ExternalSecret.
-        labelled = order_named(kind, live.labels, at_home=True)
+        labelled = order_from_labels(kind, live.labels, at_home=True)
         if labelled is not None and labelled.key == order.key:
             return kind
     return ""
 
 
-def is_another_orders(order: OrderRef, live: Meta) -> bool:
+def belongs_to_other_order(order: OrderRef, live: Meta) -> bool:
     """True if an order of another kind with the same name has delivered this Secret."""
     return bool(_other_owning_kind(order, live))
 
@@ -181,7 +181,7 @@ def describe_immutable(secret: Body) -> str:
     return f"{mention(secret)} is immutable and cannot be updated with the current credential. {remedy}"
 
 
-def delivering_marks(segment: str, order: OrderRef, uid: str) -> OwnershipMarks:
+def marks_with_delivered_secret(segment: str, order: OrderRef, uid: str) -> OwnershipMarks:
     """Returns the marks that identify children named `<name>-<hash>-<segment>-…`, and the delivered Secret."""
     return OwnershipMarks(
         labels=ownership_labels(order),

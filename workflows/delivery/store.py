@@ -22,19 +22,19 @@ RELEASED = "c5c3.io/released-store"
 _FINALIZER = "pushsecret.externalsecrets.io/finalizer"
 
 
-def deletes_copy(push: Child) -> bool:
+def deletes_openbao_copy(push: Child) -> bool:
     """True if deleting this PushSecret deletes its copy in OpenBao."""
     return push.spec.get("deletionPolicy") == "Delete"
 
 
 def is_released(push: Child | None) -> bool:
     """True if the order has set the PushSecret's policy to `None` for a deleted store, and has not set it back."""
-    return push is not None and RELEASED in push.metadata.annotations and not deletes_copy(push)
+    return push is not None and RELEASED in push.metadata.annotations and not deletes_openbao_copy(push)
 
 
-def release(push: Child | None) -> tuple[Write, ...]:
+def unblock_store_deletion(push: Child | None) -> tuple[Write, ...]:
     """Returns the patch after which the PushSecret no longer keeps its store from being deleted."""
-    if push is None or push.deleting or not deletes_copy(push):
+    if push is None or push.deleting or not deletes_openbao_copy(push):
         return ()
     change = {"metadata": {"annotations": {RELEASED: "true"}}, "spec": {"deletionPolicy": "None"}}
     return (
@@ -46,8 +46,8 @@ def release(push: Child | None) -> tuple[Write, ...]:
     )
 
 
-def decide_restored(push: Child) -> ChildState:
-    """Undoes `release`. Returns READY once deleting the PushSecret would delete its backup again."""
+def restore_deletion_policy(push: Child) -> ChildState:
+    """Undoes `unblock_store_deletion`. Returns READY once deleting the PushSecret would delete its backup again."""
     message = (
         "the PushSecret's secret store was deleted earlier, and External Secrets has not resumed managing its backup"
         " yet"

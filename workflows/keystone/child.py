@@ -1,8 +1,8 @@
 """Decides on the state of one K-ORC child and on its next writes.
 
-K-ORC stops reconciling a child after a terminal error. Such a child is *latched*, and `unlatch` makes K-ORC retry it.
-Each kind turns the states into its own conditions. `workflows.keystone.provision.provisioning` handles the children for
-which K-ORC could adopt an existing resource.
+K-ORC stops reconciling a child after a terminal error. Such a child is *latched*, and `force_korc_retry` makes K-ORC
+retry it. Each kind turns the states into its own conditions. `workflows.keystone.provision.provisioning` handles the
+children for which K-ORC could adopt an existing resource.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from workflows.api.kinds import (
     KORC_ROLE_ASSIGNMENT,
     KORC_USER,
 )
-from workflows.api.meta import find
-from workflows.children.state import ChildState, Phase, decide_declared, foreign_or_deleting
+from workflows.api.meta import find_condition
+from workflows.children.state import ChildState, Phase, decide_against_manifest, foreign_or_deleting
 from workflows.keystone import korc, waking
 from workflows.keystone.provision import adoption
 from workflows.reconcile.decision import Decision, Write, WriteOperation, patch, write
@@ -66,8 +66,8 @@ def decide_child(
 
     if refreshing := overdue_refresh(child, seen):
         return refreshing
-    if korc.transport_latched(child):
-        return retry_latched(child, seen)
+    if korc.stopped_on_transient_error(child):
+        return retry_terminal_error(child, seen)
     reported = state_of(child)
     if not reported.ready:
         return replace(reported, writes=waking.guarded_wake_up(child, seen))
@@ -77,8 +77,8 @@ def decide_child(
 def decide_import(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState:
     """Returns the state of an import by `decide_child`, but retries after a 404, which may come from a gateway."""
     state = decide_child(wanted, marks, seen)
-    if state.phase is Phase.FAILED and state.child is not None and korc.vanished(state.child):
-        return retry_latched(state.child, seen)
+    if state.phase is Phase.FAILED and state.child is not None and korc.is_deleted_in_keystone(state.child):
+        return retry_terminal_error(state.child, seen)
     return state
 
 
@@ -86,8 +86,8 @@ def decide_spec(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildSta
     """Checks that the child exists as declared. Its status is ignored."""
     child = seen.of(wanted)
     if child is None:
-        return awaits_deletion(wanted, marks, seen) or decide_declared(wanted, marks, seen)
-    return check_writable(child, wanted, marks, seen) or decide_declared(wanted, marks, seen)
+        return awaits_deletion(wanted, marks, seen) or decide_against_manifest(wanted, marks, seen)
+    return check_writable(child, wanted, marks, seen) or decide_against_manifest(wanted, marks, seen)
 
 
 def check_writable(child: Child, wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState | None:
@@ -99,7 +99,7 @@ def check_writable(child: Child, wanted: Body, marks: OwnershipMarks, seen: Obse
     if state is None or state.phase is Phase.REFUSED:
         return state
     message = state.message
-    if not adoption.is_kept(child):
+    if not adoption.keeps_resource_on_delete(child):
         message = f"{message.removesuffix('.')}{korc.describe_restored(child)}."
     if _is_blocked_by_other_orders(child, seen):
         message += (
@@ -109,22 +109,24 @@ def check_writable(child: Child, wanted: Body, marks: OwnershipMarks, seen: Obse
     writes: list[Write] = []
     for dependent in _blocking_dependents(child, marks, seen):
         writes += _delete_dependent(dependent, seen.now)
-    if adoption.is_kept(child) and not any(_refers_to(other.spec, child) for other in seen.children.values()):
+    if adoption.keeps_resource_on_delete(child) and not any(
+        _refers_to(other.spec, child) for other in seen.children.values()
+    ):
         # Removing the finalizers is safe, because nothing has to be deleted in Keystone and no other child needs this
         # one.
         writes += drop_restored_finalizers(child)
-    writes += switch_login(child, (wanted.get("spec") or {}).get("cloudCredentialsRef"))
+    writes += switch_credentials_ref(child, (wanted.get("spec") or {}).get("cloudCredentialsRef"))
     return replace(state, message=message, writes=tuple(writes))
 
 
 def check_has_finalizer(child: Child, now: datetime) -> ChildState | None:
     """Returns a waiting state while a child that is to be deleted lacks K-ORC's finalizer, and otherwise None."""
     has_resource = bool(child.status.id) or korc.available(child)
-    if adoption.is_kept(child) or not has_resource or korc.has_begun(child):
+    if adoption.keeps_resource_on_delete(child) or not has_resource or korc.has_korc_finalizer(child):
         return None
     # K-ORC skips objects whose status is complete. Clear `Progressing`, so that it reconciles the object and adds its
     # finalizer again.
-    wake = (unlatch(child, now),) if find(child.status.conditions, "Progressing") else ()
+    wake = (force_korc_retry(child, now),) if find_condition(child.status.conditions, "Progressing") else ()
     message = (
         "K-ORC's finalizer is missing, so deleting the object would leave its resource in Keystone. Waiting for K-ORC"
         " to restore the finalizer."
@@ -162,7 +164,7 @@ def state_of(child: Child, *, is_ready: bool | None = None) -> ChildState:
     if is_ready:
         return ChildState(phase=Phase.READY, child=child)
 
-    message = f"{named} is not Available yet. {korc.quoted(child)}"
+    message = f"{named} is not Available yet. {korc.quote_latest_message(child)}"
     if child.kind == KORC_USER and not child.status.id and korc.http_status(message) == 403:
         message += _READ_ONLY_DOMAIN
     return ChildState(phase=Phase.WAITING, message=message, child=child)
@@ -170,18 +172,18 @@ def state_of(child: Child, *, is_ready: bool | None = None) -> ChildState:
 
 def overdue_refresh(child: Child, seen: Observed) -> ChildState | None:
     """Makes K-ORC retry if it has updated a resource but failed to read it back. Returns None for any other child."""
-    if not korc.refresh_overdue(child, seen.now) or not korc.unlatch_due(child, seen):
+    if not korc.refresh_overdue(child, seen.now) or not korc.is_forced_retry_due(child, seen):
         return None
     message = f"{mention(reference_to(child))} was updated. Waiting for K-ORC to refresh its status."
-    return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
+    return ChildState(phase=Phase.WAITING, message=message, writes=(force_korc_retry(child, seen.now),), child=child)
 
 
-def retry_latched(child: Child, seen: Observed) -> ChildState:
+def retry_terminal_error(child: Child, seen: Observed) -> ChildState:
     """Returns FAILED with K-ORC's terminal error. Once the backoff has passed, it adds the write that retries."""
     message = f"K-ORC failed to reconcile {mention(reference_to(child))}: {korc.terminal_error(child)}"
-    if not korc.unlatch_due(child, seen):
+    if not korc.is_forced_retry_due(child, seen):
         return ChildState(phase=Phase.FAILED, message=f"{message} (the operator will retry after a delay)", child=child)
-    retry = unlatch(child, seen.now)
+    retry = force_korc_retry(child, seen.now)
     return ChildState(
         phase=Phase.FAILED, message=f"{message} (the operator is retrying now)", writes=(retry,), child=child
     )
@@ -191,7 +193,7 @@ def retry_latched(child: Child, seen: Observed) -> ChildState:
 
 
 def reasons_by_phase(*, error: str, collision: str, failed: str, waiting: str) -> dict[Phase, str]:
-    """Returns the table with which `blocked` turns the phase of a child into one of a kind's reasons."""
+    """Returns the table with which `blocked_decision` turns the phase of a child into one of a kind's reasons."""
     return {
         Phase.REFUSED: error,
         Phase.COLLISION: collision,
@@ -201,7 +203,7 @@ def reasons_by_phase(*, error: str, collision: str, failed: str, waiting: str) -
     }
 
 
-def blocked(
+def blocked_decision(
     type_: str,
     plane: ControlPlane,
     blocker: ChildState,
@@ -239,7 +241,7 @@ def _with_note(message: str, note: str) -> str:
 # -- writes -----------------------------------------------------------------------------------------------------------
 
 
-def unlatch(child: Child, now: datetime) -> Write:
+def force_korc_retry(child: Child, now: datetime) -> Write:
     """Removes the condition `Progressing`, so that K-ORC reconciles the child again, and records the time."""
     kept = [
         condition.model_dump(mode="json", by_alias=True, exclude_none=True)
@@ -250,7 +252,7 @@ def unlatch(child: Child, now: datetime) -> Write:
     return patch(reference_to(child), {"metadata": meta, "status": {"conditions": kept}}, act=WriteOperation.UNLATCH)
 
 
-def switch_login(child: Child, login: Body | None) -> tuple[Write, ...]:
+def switch_credentials_ref(child: Child, login: Body | None) -> tuple[Write, ...]:
     """Returns the patch that sets the child's `cloudCredentialsRef` to `login`, or no write if it has that value.
 
     A deletion needs this, because K-ORC logs in before it releases any object, even an import. An outdated credential
@@ -280,7 +282,7 @@ def detach_without_login(child: Child, log: str = _DETACHED) -> Write:
     """Detaches a child whose name may belong to a foreign resource, and removes its credential in the same write.
 
     Any write wakes K-ORC. With a working `cloudCredentialsRef`, it would first adopt or change the resource of that
-    name. `switch_login` restores the reference once the child is being deleted.
+    name. `switch_credentials_ref` restores the reference once the child is being deleted.
     """
     spec = {"managedOptions": {"onDelete": "detach"}, "cloudCredentialsRef": _NO_LOGIN}
     return patch(reference_to(child), {"spec": spec}, act=WriteOperation.DETACH, log=log)
@@ -291,16 +293,16 @@ def has_no_login(child: Child) -> bool:
     return child.spec.get("cloudCredentialsRef") == _NO_LOGIN
 
 
-def on_delete(child: Child, *, retain: bool) -> Write:
+def set_deletion_policy(child: Child, *, retain: bool) -> Write:
     """Sets whether the order's own resource stays when the child is deleted. The write wakes K-ORC like any other."""
     spec = {"managedOptions": {"onDelete": "detach" if retain else "delete"}}
     log = "the resource is retained" if retain else "the resource is no longer retained"
     return patch(reference_to(child), {"spec": spec}, log=log)
 
 
-def abandon(child: Child, manifest: Body) -> Write:
+def detach_and_delete(child: Child, manifest: Body) -> Write:
     """Returns the next of two writes that remove a child and leave its resource: it is detached, and then deleted."""
-    if adoption.is_kept(child):
+    if adoption.keeps_resource_on_delete(child):
         return write(WriteOperation.DELETE, manifest)
     return detach_without_login(child)
 
@@ -326,7 +328,7 @@ def _blocking_dependents(child: Child, marks: OwnershipMarks, seen: Observed) ->
     return [
         other
         for other in dependents
-        if marks.own(other.metadata) and not other.deleting and adoption.deletable(other, seen.ids)
+        if marks.own(other.metadata) and not other.deleting and adoption.is_safe_to_delete(other, seen.ids)
     ]
 
 

@@ -9,7 +9,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.children.declared import ChildDeclaration
 from workflows.declaration.plane import Location, PlaneRequirements
 from workflows.keystone.teardown.removal import KORC, KORC_SECRETS
-from workflows.reconcile.gates import admin_credential
+from workflows.reconcile.gates import check_admin_credential
 
 CREDENTIALS = ChildDeclaration(kinds.KORC_APPLICATION_CREDENTIAL, controller=KORC)
 ASSIGNMENTS = ChildDeclaration(kinds.KORC_ROLE_ASSIGNMENT, controller=KORC, optional=True)
@@ -44,9 +44,11 @@ def _ca_secrets(plane: ControlPlane) -> Iterator[Location]:
         yield "", plane.namespace, bundle.name
 
 
-FOR_RESOURCES = PlaneRequirements(gates=(admin_credential,), ignores=(*_DATABASE, *_PUBLIC_ADDRESS, "secret_store_ref"))
+FOR_RESOURCES = PlaneRequirements(
+    gates=(check_admin_credential,), ignores=(*_DATABASE, *_PUBLIC_ADDRESS, "secret_store_ref")
+)
 """How a kind uses the plane if it creates resources in Keystone and delivers no Secret."""
 FOR_LOGINS = PlaneRequirements(
-    gates=(admin_credential,), ignores=_DATABASE, remote_only=_PUBLIC_ADDRESS, secrets=_ca_secrets
+    gates=(check_admin_credential,), ignores=_DATABASE, remote_only=_PUBLIC_ADDRESS, secrets=_ca_secrets
 )
 """How a kind uses the plane if it delivers a Keystone login."""

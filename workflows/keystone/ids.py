@@ -69,7 +69,7 @@ def is_replaced_project(child: Child) -> bool:
 
 
 def has_interim_name(child: Child) -> bool:
-    return child.kind in (KORC_USER, KORC_SERVICE) and adoption.is_interim(child)
+    return child.kind in (KORC_USER, KORC_SERVICE) and adoption.declares_temporary_name(child)
 
 
 def with_id_recorded(state: ChildState, child: Child) -> ChildState:

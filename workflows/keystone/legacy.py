@@ -15,7 +15,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc
-from workflows.keystone.child import abandon
+from workflows.keystone.child import detach_and_delete
 from workflows.keystone.provision import adoption
 from workflows.keystone.provision.probing import ManagedResource
 from workflows.reconcile.decision import Write, annotate
@@ -52,7 +52,7 @@ def is_shared(child: Child, seen: Observed) -> bool:
     for other in seen.of_kind(child.kind):
         if other.metadata.uid == child.metadata.uid or other.status.id != child.status.id:
             continue
-        if not adoption.is_kept(other) and not adoption.is_interim(other):
+        if not adoption.keeps_resource_on_delete(other) and not adoption.declares_temporary_name(other):
             return True
     return False
 
@@ -62,13 +62,13 @@ def check_shared(probed: ManagedResource, child: Child, seen: Observed) -> Child
     is_marked = SHARED in child.metadata.annotations
     if not is_marked and not is_shared(child, seen):
         return None
-    if adoption.is_interim(child):
+    if adoption.declares_temporary_name(child):
         # The user still has its temporary name, so no password has been delivered and the order can start over.
         message = (
             f"{mention(probed.child)} has adopted the resource of another order. The operator will recreate the"
             " object, and leave that resource in Keystone."
         )
-        return ChildState(phase=Phase.WAITING, message=message, writes=(abandon(child, probed.child),))
+        return ChildState(phase=Phase.WAITING, message=message, writes=(detach_and_delete(child, probed.child),))
 
     message = (
         f"{probed.wording.subject} ({child.status.id}) is shared by two orders, so the owners of both may have its"

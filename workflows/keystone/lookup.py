@@ -25,9 +25,9 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_DOMAIN, KORC_ROLE, Kind
 from workflows.children.removal import SWEPT_WITH
-from workflows.children.state import ChildState, Phase, as_declared
+from workflows.children.state import ChildState, Phase, matches_manifest
 from workflows.keystone import korc
-from workflows.keystone.child import check_writable, switch_login
+from workflows.keystone.child import check_writable, switch_credentials_ref
 from workflows.keystone.provision.probing import has_lost_resource
 from workflows.reconcile.decision import Write, WriteOperation, write
 from workflows.reconcile.observed import Body, Observed, reference_to
@@ -99,7 +99,7 @@ class ResourceFound:
     probe: Child
 
 
-def helper(kind: Kind, name: str, namespace: str, marks: OwnershipMarks) -> dict[str, Any]:
+def temporary_child(kind: Kind, name: str, namespace: str, marks: OwnershipMarks) -> dict[str, Any]:
     """Returns the manifest, without a spec, of a temporary child such as a probe or a proof."""
     return {"kind": kind, "metadata": {"name": name, "namespace": namespace, "labels": marks.labels}}
 
@@ -112,7 +112,7 @@ def is_importable(id_: str) -> bool:
     return _UUID.fullmatch(id_) is not None
 
 
-def importing(body: Body, login: Body, what: Body) -> dict[str, Any]:
+def with_import_spec(body: Body, login: Body, what: Body) -> dict[str, Any]:
     """Returns `body` with the spec of an import. `what` is `{"id": ...}` or `{"filter": ...}`.
 
     `login` is the `cloudCredentialsRef` with which K-ORC looks the resource up.
@@ -129,10 +129,10 @@ def proof_for(name: str, serves: Kind, marks: OwnershipMarks, plane: ControlPlan
 
     serves  the kind of the children that the proof is made for. A removal of that kind removes the proof too
     """
-    body = helper(proof_kind(plane), name, plane.namespace, marks)
+    body = temporary_child(proof_kind(plane), name, plane.namespace, marks)
     body["metadata"]["annotations"] = {SWEPT_WITH: serves.kind}
     what = {"id": plane.keystone_id} if plane.keystone_id else {"filter": {"name": plane.admin_domain}}
-    return importing(body, login, what)
+    return with_import_spec(body, login, what)
 
 
 def look_up(lookup: Lookup, seen: Observed) -> LookupPending | ResourceGone | ResourceFound:
@@ -154,36 +154,36 @@ def look_up(lookup: Lookup, seen: Observed) -> LookupPending | ResourceGone | Re
     if pending or lookup.proof is None:
         # A probe on which K-ORC has stopped would never report, so it is deleted and then created again.
         given_up = [probe for probe in probes if is_given_up(probe, seen.now)]
-        return asking(message, (pending or probes)[0], *map(_delete, given_up))
+        return pending_lookup(message, (pending or probes)[0], *map(_delete, given_up))
 
     proof = seen.of(lookup.proof)
     if proof is None:
-        return asking(message, None, write(WriteOperation.CREATE, lookup.proof))
+        return pending_lookup(message, None, write(WriteOperation.CREATE, lookup.proof))
     if _resolved_in_time(proof) and not proof.deleting:
         return ResourceGone(proof)
     if not (proof.status.id or proof.status.conditions):
         # K-ORC has not reconciled the proof import yet, so keep waiting.
-        return asking(message, proof)
+        return pending_lookup(message, proof)
     # Keystone did not answer the proof import in time, so an outage may have caused the empty results. Repeat the
     # probes.
-    return asking(message, proof, *map(_delete, probes))
+    return pending_lookup(message, proof, *map(_delete, probes))
 
 
-def prove(probe: Body, message: str, marks: OwnershipMarks, seen: Observed) -> ChildState:
+def confirm_resource_exists(probe: Body, message: str, marks: OwnershipMarks, seen: Observed) -> ChildState:
     """Looks up a resource that has to exist. The state is READY for `TRUST` after the probe has found it."""
     live = seen.of(probe)
     if live is not None and _may_have_just_resolved(live, seen.now):
-        return asking(message, live).state()
+        return pending_lookup(message, live).state()
     result = look_up(Lookup(probes=[probe], marks=marks, message=message, expires=True), seen)
     if isinstance(result, LookupPending):
         return result.state()
     return ChildState(phase=Phase.READY, child=seen.of(probe))
 
 
-def asking(message: str, probe: Child | None, *writes: Write) -> LookupPending:
+def pending_lookup(message: str, probe: Child | None, *writes: Write) -> LookupPending:
     """Returns a wait whose message quotes what K-ORC last reported on the probe."""
     if probe is not None:
-        message = f"{message} ({korc.quoted(probe)})"
+        message = f"{message} ({korc.quote_latest_message(probe)})"
     return LookupPending(message, writes, probe)
 
 
@@ -207,11 +207,11 @@ def _check_objects(lookup: Lookup, seen: Observed) -> LookupPending | None:
             is_foreign = state.phase is Phase.REFUSED
             if is_foreign or state.writes:
                 return LookupPending(f"{lookup.message}: {state.message}", state.writes, refused=is_foreign)
-        elif switch := switch_login(live, body["spec"]["cloudCredentialsRef"]):
+        elif switch := switch_credentials_ref(live, body["spec"]["cloudCredentialsRef"]):
             # Switch the import to the current credential, because K-ORC could neither resolve nor delete it with the
             # old one.
             return LookupPending(lookup.message, switch)
-        elif body is not lookup.proof and (has_lost_resource(live) or not as_declared(live, body)):
+        elif body is not lookup.proof and (has_lost_resource(live) or not matches_manifest(live, body)):
             # Recreate the outdated import, because K-ORC never repeats a resolved import, even if its filter changes.
             return LookupPending(lookup.message, (_delete(live),))
     return None
@@ -222,14 +222,14 @@ def _create_probes(lookup: Lookup, seen: Observed) -> LookupPending:
     former = seen.of(lookup.proof) if lookup.proof else None
     if lookup.proof is None or former is None:
         missing = [write(WriteOperation.CREATE, probe) for probe in lookup.probes if seen.of(probe) is None]
-        return asking(lookup.message, seen.of(lookup.probes[0]), *missing)
+        return pending_lookup(lookup.message, seen.of(lookup.probes[0]), *missing)
     outdated = former.spec.get("import") != lookup.proof["spec"]["import"]
     is_over = _is_resolved(former) or is_given_up(former, seen.now) or outdated
     # Delete the previous proof import only after it has finished, so that the probes are not recreated in a loop during
     # an outage.
     if is_over and not former.deleting:
-        return asking(lookup.message, former, _delete(former))
-    return asking(lookup.message, former)
+        return pending_lookup(lookup.message, former, _delete(former))
+    return pending_lookup(lookup.message, former)
 
 
 def _delete(probe: Child) -> Write:

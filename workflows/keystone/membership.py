@@ -121,23 +121,23 @@ def check_reference(
     return None
 
 
-def granted(assignments: Sequence[Body]) -> list[Body]:
+def granted_assignments(assignments: Sequence[Body]) -> list[Body]:
     """Returns the KeystoneRoleAssignments whose role has been granted in Keystone."""
     # Check `roleID` instead of the condition, because a frozen order is not Ready but keeps its role.
     return [order for order in assignments if (order.get("status") or {}).get("roleID")]
 
 
-def is_withdrawn(assignment: Body) -> bool:
+def is_role_missing_in_keystone(assignment: Body) -> bool:
     """True if a resync has found that the role of this KeystoneRoleAssignment was removed manually in Keystone."""
     return condition_of(assignment, "AssignmentReady").get("reason") == findings.MISSING
 
 
-def check_withdrawn(type_: str, assignments: Sequence[Body]) -> Verdict | None:
+def check_all_roles_missing(type_: str, assignments: Sequence[Body]) -> Verdict | None:
     """Returns the False condition `type_` if the user has lost all its ordered roles, and otherwise None."""
-    orders = granted(assignments)
+    orders = granted_assignments(assignments)
     if not orders:
         return None
-    if not all(map(is_withdrawn, orders)):
+    if not all(map(is_role_missing_in_keystone, orders)):
         return None
     message = (
         f"The user has no role on the project, because the role of KeystoneRoleAssignment"
@@ -152,7 +152,7 @@ def is_last_role(name: str, assignments: Sequence[Body]) -> bool:
     That is so if all granted `assignments` are being deleted, this one has the latest deletion time, and no other order
     is waiting to grant its role again.
     """
-    orders = granted(assignments)
+    orders = granted_assignments(assignments)
     if not orders or not all(order["metadata"].get("deletionTimestamp") for order in orders):
         return False
     last = max(orders, key=lambda order: (order["metadata"]["deletionTimestamp"], order["metadata"]["name"]))
@@ -166,7 +166,7 @@ def _has_successor(deleted: Body, assignments: Sequence[Body]) -> bool:
     duplicates = [order for order in staying if keystone_name_key(order["spec"]["role"]) == role]
     if not duplicates:
         return False
-    successor = first_in_line(duplicates)
+    successor = oldest_duplicate(duplicates)
     if plane_of(successor) != plane_of(deleted) or is_paused(successor["metadata"].get("annotations")):
         return False
     # This reason shows that the ControlPlane allows the other order and that its user and project are ready, so only
@@ -174,7 +174,7 @@ def _has_successor(deleted: Body, assignments: Sequence[Body]) -> bool:
     return condition_of(successor, "AssignmentReady").get("reason") == DUPLICATE_ROLE
 
 
-def first_in_line(duplicates: Sequence[Body]) -> Body:
+def oldest_duplicate(duplicates: Sequence[Body]) -> Body:
     """Returns the order that is served, of several that name the same role."""
     return min(duplicates, key=lambda order: (order["metadata"]["creationTimestamp"], order["metadata"]["name"]))
 

@@ -47,12 +47,12 @@ def imported_id(project: Child) -> str:
 
 def is_retained(project: Child) -> bool:
     """True if the child manages a project that stays in Keystone when the child is deleted."""
-    return adoption.is_managed(project) and adoption.is_kept(project)
+    return adoption.is_managed(project) and adoption.keeps_resource_on_delete(project)
 
 
-def is_deleted_with(project: Child) -> bool:
+def deletes_keystone_project(project: Child) -> bool:
     """True if deleting the child deletes its project in Keystone."""
-    return not adoption.is_kept(project)
+    return not adoption.keeps_resource_on_delete(project)
 
 
 def importers(project: Child, seen: Observed) -> list[Child]:
@@ -87,16 +87,16 @@ def is_reserved(plane: ControlPlane, name: str) -> bool:
     return keystone_name_key(name) in map(keystone_name_key, reserved)
 
 
-def allowed(plane: ControlPlane, order: OrderRef) -> list[AllowedProject]:
+def allowed_existing_projects(plane: ControlPlane, order: OrderRef) -> list[AllowedProject]:
     """Returns the existing projects that the order's namespace may use. An incomplete or reserved entry is ignored."""
     entry = plane.assignment(order.namespace, order.cluster)
     listed = entry.allowed_projects if entry else ()
     return [each for each in listed if each.name and each.domain_name and each.id and not is_reserved(plane, each.name)]
 
 
-def allows(plane: ControlPlane, order: OrderRef, project_id: str) -> bool:
+def is_project_allowed(plane: ControlPlane, order: OrderRef, project_id: str) -> bool:
     """True if the order's namespace may use the existing project with this id."""
-    return any(project.id == project_id for project in allowed(plane, order))
+    return any(project.id == project_id for project in allowed_existing_projects(plane, order))
 
 
 def assign_command(order: OrderRef, plane: ControlPlane, name: str, domain_name: str) -> str:

@@ -13,17 +13,17 @@ from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 _WHOLE_ORDER = "Delete the order and create it again."
 
 
-def resource(spec: KeystoneServiceSpec, child: Child, *, project_is_gone: bool) -> str:
+def resource_instructions(spec: KeystoneServiceSpec, child: Child, *, project_is_gone: bool) -> str:
     """Returns the steps that recreate the service, user or project of `child`."""
     if child.kind == KORC_SERVICE:
-        return catalog(spec)
-    steps = account(spec, project_is_gone=project_is_gone)
+        return catalog_instructions(spec)
+    steps = account_instructions(spec, project_is_gone=project_is_gone)
     if "import" in child.spec:
         return f"First create a project with that name. {steps}"
     return steps
 
 
-def account(spec: KeystoneServiceSpec, *, project_is_gone: bool) -> str:
+def account_instructions(spec: KeystoneServiceSpec, *, project_is_gone: bool) -> str:
     """Returns the steps that recreate the user and its project."""
     if spec.catalog is None:
         steps = _WHOLE_ORDER
@@ -43,13 +43,13 @@ def account(spec: KeystoneServiceSpec, *, project_is_gone: bool) -> str:
     )
 
 
-def catalog(spec: KeystoneServiceSpec) -> str:
+def catalog_instructions(spec: KeystoneServiceSpec) -> str:
     """Returns the steps that recreate the service and its endpoints."""
     if spec.account is None:
         return _WHOLE_ORDER
     return "Remove spec.catalog from the order, wait until it reports CatalogNotDeclared, and add it again."
 
 
-def without_catalog(spec: KeystoneServiceSpec, workflow_id: str) -> str:
+def catalog_removal_instruction(spec: KeystoneServiceSpec, workflow_id: str) -> str:
     """Returns the step that deletes the order's service and keeps its account, as part of a sentence."""
     return f"delete {workflow_id}" if spec.account is None else f"remove spec.catalog from {workflow_id}"

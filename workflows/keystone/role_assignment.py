@@ -34,11 +34,11 @@ def decide_binding(
                 is foreign or is being repeated
     """
     role = decide_child(imported, marks, seen)
-    if role.child is not None and korc.stalled(role.child, seen.now):
+    if role.child is not None and korc.is_import_stalled(role.child, seen.now):
         hint = "(K-ORC has not found it after several minutes, so it may not exist in Keystone)"
         role = replace(role, message=f"{role.message} {hint}")
 
-    if repeating := repeat_if_lost(role, imported, assigned, marks, seen):
+    if repeating := recreate_import_if_lost(role, imported, assigned, marks, seen):
         states = [repeating]
     elif role.phase is Phase.REFUSED:
         # Do not write the RoleAssignment, because an import that the order does not own could resolve to any role.
@@ -49,7 +49,7 @@ def decide_binding(
     return [replace(state, message=f"Role {name!r}: {state.message}") for state in states]
 
 
-def repeat_if_lost(
+def recreate_import_if_lost(
     state: ChildState, imported: Body, assigned: Body, marks: OwnershipMarks, seen: Observed
 ) -> ChildState | None:
     """Recreates the import of a resource that was deleted in Keystone, because K-ORC does not search for it again.
@@ -64,7 +64,7 @@ def repeat_if_lost(
     if state.child.deleting and assignment is None:
         # Do not create the RoleAssignment yet, because it would block the deletion of the import.
         return state
-    if state.phase is not Phase.FAILED or not korc.vanished(state.child):
+    if state.phase is not Phase.FAILED or not korc.is_deleted_in_keystone(state.child):
         return None
 
     # Delete the RoleAssignment first, because K-ORC blocks the deletion of an import that an assignment refers to.

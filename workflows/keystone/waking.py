@@ -22,17 +22,17 @@ from workflows.reconcile.observed import Observed
 
 def failed_at(child: Child) -> datetime | None:
     """Returns when K-ORC began to fail on the child, or None if the child has no failure that a wake-up could end."""
-    if korc.login_refused(child):
+    if korc.is_authentication_rejected(child):
         # Do not retry a rejected credential, because Keystone may lock the user out.
         return None
-    if korc.is_retrying(child) or inherited_role.blocks(child):
+    if korc.is_retrying(child) or inherited_role.blocks_deletion(child):
         return korc.reported_at(child)
     return None
 
 
 def is_retried(child: Child, now: datetime) -> bool:
     """True if the child is failing and the order still wakes or unlatches it often, as it does in the first hours."""
-    if korc.transport_latched(child) and not korc.login_refused(child):
+    if korc.stopped_on_transient_error(child) and not korc.is_authentication_rejected(child):
         return korc.CLEARINGS.should_continue(child, now, korc.reported_at(child))
     return WAKE_UPS.should_continue(child, now, failed_at(child))
 
@@ -74,7 +74,7 @@ def _admin_is_accepted_again(child: Child, seen: Observed) -> bool:
     """True if Keystone refused the plane's admin at the last attempt on this child, and has accepted it since."""
     if seen.admin_since is None:
         return False
-    if not korc.is_retrying(child) or not korc.login_refused(child) or korc.has_users_login(child):
+    if not korc.is_retrying(child) or not korc.is_authentication_rejected(child) or korc.authenticates_as_user(child):
         return False
     attempts = (korc.reported_at(child), WAKE_UPS.last(child, seen.now))
     last_attempt = max(filter(None, attempts), default=seen.now)

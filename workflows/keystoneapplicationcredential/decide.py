@@ -13,9 +13,9 @@ from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicati
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.rotation import CredentialStatus, Lifetime, Schedule
 from workflows.children.controller import Keeps
-from workflows.children.manifests import Manifests, requested
+from workflows.children.manifests import Manifests, read_requested_generation
 from workflows.children.state import Phase
-from workflows.delivery.secret import delivered_reference, delivering_marks
+from workflows.delivery.secret import delivered_reference, marks_with_delivered_secret
 from workflows.keystone import membership
 from workflows.keystone.membership import ROTATION_REFUSED
 from workflows.keystoneapplicationcredential import reasons
@@ -45,7 +45,7 @@ REPORTING = ConditionReasons(
 _ABOUT_NOW = timedelta(seconds=10)
 """A password rotation that is this near counts as due, because it could begin while a credential is being made."""
 
-marks = partial(delivering_marks, "applicationcredential")
+marks = partial(marks_with_delivered_secret, "applicationcredential")
 
 
 def check_references(inputs: StepInput, references: Mapping[str, Sequence[Body]]) -> Verdict | None:
@@ -56,9 +56,9 @@ def check_references(inputs: StepInput, references: Mapping[str, Sequence[Body]]
     assignments = references["role"]
     if refused := membership.check_references(reasons.CREDENTIAL_READY, inputs, references):
         return refused
-    if refused := membership.check_withdrawn(reasons.CREDENTIAL_READY, assignments):
+    if refused := membership.check_all_roles_missing(reasons.CREDENTIAL_READY, assignments):
         return refused
-    if not membership.granted(assignments):
+    if not membership.granted_assignments(assignments):
         spec = KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
         message = (
             f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has assigned a role to KeystoneUser"
@@ -131,14 +131,14 @@ def password_state(user_order: Body, korc_user: Child | None, now: datetime) -> 
     current = status.password_generation or 1
     if korc_user is not None and passwords.generation_of(korc_user) != current:
         return PasswordState.CHANGING
-    if max(spec.password_generation, requested(korc_user)) > current:
+    if max(spec.password_generation, read_requested_generation(korc_user)) > current:
         return PasswordState.DUE
     if status.next_password_rotation is not None and status.next_password_rotation <= now + _ABOUT_NOW:
         return PasswordState.DUE
     return PasswordState.CURRENT
 
 
-def grants(assignments: Sequence[Body]) -> str:
+def role_grant_times(assignments: Sequence[Body]) -> str:
     """Returns the times at which the user's roles were bound, as one text.
 
     A login that Keystone has refused is tried again when this text changes, because a missing role may be the cause.
@@ -148,17 +148,17 @@ def grants(assignments: Sequence[Body]) -> str:
     return ",".join(sorted(bound_at))
 
 
-def series(
+def credential_terms(
     inputs: StepInput, children: Manifests, member: membership.Membership, assignments: Sequence[Body]
 ) -> CredentialTerms:
     """Describes the application credentials that the order is to have."""
     ref = inputs.ref
     spec = KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
-    bound = membership.granted(assignments)
+    bound = membership.granted_assignments(assignments)
     if spec.roles:
         # Count a role until it is actually revoked, because until then Keystone still accepts a new credential with
         # that role.
-        held = [assignment for assignment in bound if not membership.is_withdrawn(assignment)]
+        held = [assignment for assignment in bound if not membership.is_role_missing_in_keystone(assignment)]
     else:
         held = [assignment for assignment in bound if not _is_deleting(assignment)]
     return CredentialTerms(
@@ -193,7 +193,7 @@ def is_inspected(child: Child, prefix: str) -> bool:
     return not child.metadata.name.startswith(prefix + IMPORT)
 
 
-def keeps(ref: OrderRef, order: ObservedOrder) -> Keeps:
+def expected_children_filter(ref: OrderRef, order: ObservedOrder) -> Keeps:
     """Returns a predicate on a child's name: False if its generation is neither the live nor the previous one.
 
     The watcher treats such a child, for example a successor that is being made, as a reason to reconcile.

@@ -11,7 +11,7 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
 from workflows.children.controller import Keeps
-from workflows.children.manifests import Manifests, plain_marks
+from workflows.children.manifests import Manifests, default_ownership_marks
 from workflows.children.removal import decide_removal
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup
@@ -51,10 +51,10 @@ class EntryOrder:
     exclusive: ServiceType | None
 
 
-marks = partial(plain_marks, "catalogentry")
+marks = partial(default_ownership_marks, "catalogentry")
 
 
-def keeps(ref: OrderRef, order: ObservedOrder) -> Keeps:
+def expected_children_filter(ref: OrderRef, order: ObservedOrder) -> Keeps:
     """Returns a predicate on a child's name: False only for an endpoint that was removed from the spec."""
     stem = f"{marks(ref, '').prefix}endpoint-"
     declared = {endpoint.interface for endpoint in KeystoneCatalogEntrySpec.model_validate(order.spec).endpoints}
@@ -75,11 +75,11 @@ def reported_claim(ref: OrderRef, order: ObservedOrder, _plane: ControlPlane | N
     return claim_name(order.plane_key, "Service", spec.service_type, spec.service_name or ref.name, exact=True)
 
 
-def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.GateFailure | None:
+def check_catalog_allowed(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.GateFailure | None:
     """Refuses a namespace without `allowCatalogEntries`, which is needed because all users see the catalog."""
     entry = plane.assignment(order.namespace, order.cluster) if plane else None
     if entry is None or entry.allow_catalog_entries:
-        return gates.assignment(order, plane_key, plane)
+        return gates.check_namespace_assigned(order, plane_key, plane)
     return gates.GateFailure(
         reason=reasons.NOT_ALLOWED,
         message=(
@@ -111,7 +111,9 @@ def decide(order: EntryOrder, seen: Observed) -> Decision:
         decision, writes=(*decision.writes, *_delete_finished_probes(order, states, seen)), fields=fields
     )
     on_unknown_children = unmanaged_children.describe(unmanaged_children.mentions(unknown_children))
-    return unmanaged_children.with_remarks(decision, on_unknown_children, catalog.describe_plain(entry, seen))
+    return unmanaged_children.with_remarks(
+        decision, on_unknown_children, catalog.describe_regionless_endpoints(entry, seen)
+    )
 
 
 def _is_supported_child(children: Manifests, child: Child) -> bool:
@@ -136,14 +138,14 @@ def _decide_service(order: EntryOrder, seen: Observed) -> ChildState:
         )
         return ChildState(phase=Phase.COLLISION, message=message)
     if is_new and order.exclusive is not None:
-        type_state = service_type.decide_new(order.ref, order.exclusive, seen)
+        type_state = service_type.claim_service_type(order.ref, order.exclusive, seen)
         if not type_state.ready:
             return type_state
     probed = order.entry.probed(
         remedy="An order never takes over an existing service. Create an order with a different serviceName.",
         recreate="Delete this order and create it again.",
     )
-    return provisioning.decide_probed(order.ref, probed, seen)
+    return provisioning.decide_managed_resource(order.ref, probed, seen)
 
 
 def _recheck_service_type(order: EntryOrder, seen: Observed) -> ChildState:
@@ -155,7 +157,7 @@ def _recheck_service_type(order: EntryOrder, seen: Observed) -> ChildState:
     service = entry.own(entry.service, seen)
     if order.exclusive is None or service is None or endpoints.managed_endpoints(entry.children, seen):
         return ChildState(phase=Phase.READY)
-    return service_type.decide_unused(order.exclusive, service.status.id, seen)
+    return service_type.check_type_unused(order.exclusive, service.status.id, seen)
 
 
 def _delete_finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Observed) -> list[Write]:

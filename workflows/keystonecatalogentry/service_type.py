@@ -16,7 +16,7 @@ from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup
 from workflows.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
-from workflows.keystone.manifests import imported
+from workflows.keystone.manifests import import_manifest
 from workflows.keystone.provision import adoption
 from workflows.keystone.provision.probing import acquire_claim, repeat_if_stale
 from workflows.reconcile.naming import claim_name
@@ -48,7 +48,7 @@ class ServiceType:
         return claim_name(self.children.plane.key, "ServiceType", "", self.names[0])
 
     def probe(self, name: str, own_id: str) -> Body:
-        body = imported(self.children, KORC_SERVICE, f"{STEM}-{name}{lookup.PROBE}", {"type": name})
+        body = import_manifest(self.children, KORC_SERVICE, f"{STEM}-{name}{lookup.PROBE}", {"type": name})
         return {**body, "metadata": {**body["metadata"], "annotations": {_OWN: own_id}}}
 
     @property
@@ -58,13 +58,13 @@ class ServiceType:
         return lookup.proof_for(name, KORC_SERVICE, self.children.marks, plane, plane.cred_ref)
 
 
-def decide_new(order: OrderRef, type_: ServiceType, seen: Observed) -> ChildState:
+def claim_service_type(order: OrderRef, type_: ServiceType, seen: Observed) -> ChildState:
     """Looks the type up and claims it, before the Service is created. The state is READY once both are done."""
     plane = type_.children.plane
     if type_.names[0] in PLANE_TYPES:
         message = f"ControlPlane {plane.key} reserves the service type {type_.declared!r} for itself. {_REMEDY}"
         return ChildState(phase=Phase.COLLISION, message=message)
-    unused = decide_unused(type_, "", seen)
+    unused = check_type_unused(type_, "", seen)
     if not unused.ready:
         return unused
     holder = seen.claims.get(type_.claim)
@@ -78,7 +78,7 @@ def decide_new(order: OrderRef, type_: ServiceType, seen: Observed) -> ChildStat
     return unused
 
 
-def decide_unused(type_: ServiceType, own_id: str, seen: Observed) -> ChildState:
+def check_type_unused(type_: ServiceType, own_id: str, seen: Observed) -> ChildState:
     """Looks up the type and its aliases. The state is READY if no other service has one of them.
 
     own_id  the id of the order's own service, or empty if it has none yet
@@ -88,7 +88,7 @@ def decide_unused(type_: ServiceType, own_id: str, seen: Observed) -> ChildState
         """The probe for the type of the order's existing service must find that service. Any other must be empty."""
         if own_id and korc.import_filter(probe).get("type") == type_.declared:
             return probe.status.id == own_id
-        return korc.pending_external(probe)
+        return korc.import_found_nothing(probe)
 
     wanted = Lookup(
         probes=[type_.probe(name, own_id) for name in type_.names],

@@ -17,4 +17,6 @@ _REASONS = child.reasons_by_phase(
 
 def blocked(plane: ControlPlane, state: ChildState, note: str = "") -> Decision:
     """Returns the condition for a child that is not ready, with the child's writes. `note` ends the message."""
-    return replace(child.blocked(reasons.PROJECT_READY, plane, state, _REASONS, note=note), writes=state.writes)
+    return replace(
+        child.blocked_decision(reasons.PROJECT_READY, plane, state, _REASONS, note=note), writes=state.writes
+    )

@@ -14,7 +14,7 @@ from workflows.api.orders.keystoneproject import KeystoneProjectSpec, KeystonePr
 from workflows.api.plane_spec import AllowedProject
 from workflows.children.manifests import Manifests
 from workflows.keystone import projects
-from workflows.keystone.child import on_delete
+from workflows.keystone.child import set_deletion_policy
 from workflows.keystone.provision import probing, provisioning
 from workflows.keystoneproject import existing, manifests, reasons
 from workflows.keystoneproject.condition import blocked
@@ -30,12 +30,12 @@ _RETAINS = {"Retain": True, "Delete": False}
 def decide(order: OrderRef, spec: KeystoneProjectSpec, plane: ControlPlane, seen: Observed) -> Decision:
     """Returns the order's condition, status and next writes."""
     children = Manifests(manifests.marks(order), plane)
-    live = manifests.live(children, seen)
+    live = manifests.live_project(children, seen)
     decision = _decide(order, spec, children, live, seen)
-    if live is not None and live.deleting and spec.keeps_project and projects.is_deleted_with(live):
+    if live is not None and live.deleting and spec.keeps_project and projects.deletes_keystone_project(live):
         # Someone else has deleted the Project object, so mark it as retained right away. No drift check is needed,
         # because K-ORC no longer updates the project.
-        return replace(decision, writes=(on_delete(live, retain=True), *decision.writes))
+        return replace(decision, writes=(set_deletion_policy(live, retain=True), *decision.writes))
     return decision
 
 
@@ -45,7 +45,7 @@ def _decide(
     plane = children.plane
     name = spec.effective_name(order.name)
     if projects.is_reserved(plane, name):
-        would_be_deleted = live is not None and projects.is_deleted_with(live) and not spec.keeps_project
+        would_be_deleted = live is not None and projects.deletes_keystone_project(live) and not spec.keeps_project
         return Decision(verdict=_reserved_verdict(plane, name, would_be_deleted=would_be_deleted))
     if spec.existing:
         named = AllowedProject(name=name, domain_name=spec.effective_domain(plane.admin_domain))
@@ -53,7 +53,7 @@ def _decide(
     if live is not None and projects.is_import(live):
         return Decision(verdict=_imported_verdict(live))
 
-    state = provisioning.decide_probed(order, _managed_project(order, spec, children), seen)
+    state = provisioning.decide_managed_resource(order, _managed_project(order, spec, children), seen)
     if not state.ready or live is None:
         note = f" {_describe_deletion_effect(spec, live)}" if live is not None and spec.deletion_policy else ""
         return blocked(plane, state, note)

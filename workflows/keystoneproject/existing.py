@@ -15,7 +15,7 @@ from workflows.api.plane_spec import AllowedProject
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import findings, korc, projects
-from workflows.keystone.child import decide_child, retry_latched, unlatch
+from workflows.keystone.child import decide_child, force_korc_retry, retry_terminal_error
 from workflows.keystone.provision import probing, updates
 from workflows.keystoneproject import manifests, reasons
 from workflows.keystoneproject.condition import blocked
@@ -30,7 +30,7 @@ _RECREATE = "Delete this order and create it again."
 
 def decide(order: OrderRef, named: AllowedProject, children: Manifests, seen: Observed) -> Decision:
     """Returns the order's condition, status and next writes. `named` has the name and the domain of its spec."""
-    live = manifests.live(children, seen)
+    live = manifests.live_project(children, seen)
     consent = _find_allowed_project(order, named, children, live)
     if refusal := _check_child(consent, live):
         return Decision(verdict=not_ready(reasons.PROJECT_READY, reasons.ERROR, refusal, REFRESH_SECONDS))
@@ -54,7 +54,7 @@ def decide(order: OrderRef, named: AllowedProject, children: Manifests, seen: Ob
     if waiting := probing.wait_for_probe(of_domain, seen, probing.BEFORE_WRITE):
         return blocked(children.plane, waiting)
     decision = _report_imported_project(live, of_domain, consent, seen)
-    return replace(decision, writes=(*decision.writes, *updates.without_probe(probed, seen, state).writes))
+    return replace(decision, writes=(*decision.writes, *updates.with_probe_deletion(probed, seen, state).writes))
 
 
 def _find_allowed_project(
@@ -63,7 +63,7 @@ def _find_allowed_project(
     """Returns the plane's entry for this name and domain. Of several, the entry with the child's id is preferred."""
     matches = [
         entry
-        for entry in projects.allowed(children.plane, order)
+        for entry in projects.allowed_existing_projects(children.plane, order)
         if _is_same_name(entry.name, named.name) and _is_same_name(entry.domain_name, named.domain_name)
     ]
     in_use = [entry for entry in matches if live is not None and entry.id == projects.imported_id(live)]
@@ -113,7 +113,7 @@ def _import_once_checked(
     if not probe.status.id:
         problem = f"Keystone has no project with ID {consent.id}, or a gateway in front of Keystone returned 404."
     elif not korc.up_to_date(probe):
-        message = f"{probed.wording.subject} is being read from Keystone. {korc.quoted(probe)}"
+        message = f"{probed.wording.subject} is being read from Keystone. {korc.quote_latest_message(probe)}"
         return ChildState(phase=Phase.WAITING, message=message, child=probe)
     else:
         problem = _describe_mismatch(probe, domain, consent)
@@ -136,7 +136,7 @@ def _decide_import(probed: probing.ManagedResource, consent: AllowedProject, see
     state = decide_child(probed.child, probed.marks, seen)
     if state.phase is not Phase.FAILED or state.child is None:
         return state
-    retry = retry_latched(state.child, seen)
+    retry = retry_terminal_error(state.child, seen)
     return replace(retry, message=f"{probed.wording.subject} ({consent.id}) was not found in Keystone. {retry.message}")
 
 
@@ -176,10 +176,10 @@ def _report_imported_project(
         return Decision(verdict=verdict, fields=fields)
 
     writes = probing.repeat_if_stale(of_domain.probe, domain, seen) if difference else ()
-    if korc.idle(live) and korc.unlatch_due(live, seen):
-        writes += (unlatch(live, seen.now),)
+    if korc.is_idle(live) and korc.is_forced_retry_due(live, seen):
+        writes += (force_korc_retry(live, seen.now),)
     verdict = not_ready(reasons.PROJECT_READY, reason, message)
-    return Decision(verdict=verdict, writes=writes, fields=fields, linger=not korc.idle(live))
+    return Decision(verdict=verdict, writes=writes, fields=fields, linger=not korc.is_idle(live))
 
 
 def _describe_mismatch(project: Child, domain: Child, consent: AllowedProject) -> str:

@@ -11,24 +11,24 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
-from workflows.children.manifests import Manifests, plain_marks
+from workflows.children.manifests import Manifests, default_ownership_marks
 from workflows.declaration.kind import own_claim
 from workflows.keystone import projects
-from workflows.keystone.lookup import importing
-from workflows.keystone.manifests import imported, managed
+from workflows.keystone.lookup import with_import_spec
+from workflows.keystone.manifests import import_manifest, managed_manifest
 from workflows.reconcile.naming import claim_name
 from workflows.reconcile.observed import Body, Observed
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import ObservedOrder
 
-marks = partial(plain_marks, "project")
+marks = partial(default_ownership_marks, "project")
 
 PROJECT = "project"
 PROBE = "project-probe"
 DOMAIN = "domain"
 
 
-def live(children: Manifests, seen: Observed) -> Child | None:
+def live_project(children: Manifests, seen: Observed) -> Child | None:
     """Returns the order's K-ORC Project, managed or imported. A KeystoneRoleAssignment names it as its projectRef."""
     return children.own(KORC_PROJECT, PROJECT, seen)
 
@@ -38,12 +38,12 @@ def project(children: Manifests, name: str, description: str = "") -> Body:
     resource = {"name": name, "domainRef": children.plane.domain_handle}
     if description:
         resource["description"] = description
-    return managed(children, KORC_PROJECT, PROJECT, resource)
+    return managed_manifest(children, KORC_PROJECT, PROJECT, resource)
 
 
 def probe(children: Manifests, name: str) -> Body:
     """Returns the import that checks whether the project exists already."""
-    return imported(children, KORC_PROJECT, PROBE, {"name": name, "domainRef": children.plane.domain_handle})
+    return import_manifest(children, KORC_PROJECT, PROBE, {"name": name, "domainRef": children.plane.domain_handle})
 
 
 def imported_project(children: Manifests, project_id: str) -> Body:
@@ -59,12 +59,12 @@ def probe_by_id(children: Manifests, project_id: str) -> Body:
 def _import_by_id(children: Manifests, suffix: str, project_id: str) -> Body:
     body = children.child(KORC_PROJECT, suffix)
     body["metadata"]["labels"][projects.IMPORTS] = project_id
-    return importing(body, children.plane.cred_ref, {"id": project_id})
+    return with_import_spec(body, children.plane.cred_ref, {"id": project_id})
 
 
 def domain(children: Manifests, name: str) -> Body:
     """Returns the import of an existing project's domain."""
-    return imported(children, KORC_DOMAIN, DOMAIN, {"name": name})
+    return import_manifest(children, KORC_DOMAIN, DOMAIN, {"name": name})
 
 
 def claim(plane: ControlPlane, name: str) -> str:

@@ -11,10 +11,10 @@ from workflows.api.kinds import KORC_PROJECT
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.keystone import projects
-from workflows.keystone.child import has_no_login, on_delete
+from workflows.keystone.child import has_no_login, set_deletion_policy
 from workflows.keystone.declared import PROJECTS, PROOFS
 from workflows.keystone.provision import adoption
-from workflows.keystone.teardown.removal import spare
+from workflows.keystone.teardown.removal import keep_project_in_keystone
 from workflows.reconcile.decision import Write
 from workflows.reconcile.observed import Observed, mention, reference_to
 from workflows.reconcile.ownership import OwnershipMarks
@@ -39,13 +39,13 @@ def _apply_deletion_policy(inputs: StepInput, child: Child, seen: Observed) -> t
     """Returns the writes that make the child's deletion do what the spec asks for."""
     spec = KeystoneProjectSpec.model_validate(inputs.order.spec)
     if not projects.is_retained(child):
-        return spare(child, inputs.plane, "the order retains it") if spec.keeps_project else ()
+        return keep_project_in_keystone(child, inputs.plane, "the order retains it") if spec.keeps_project else ()
     if spec.keeps_project or spec.deletion_policy != "Delete" or inputs.plane is None:
         return ()
     if child.deleting or has_no_login(child):
         # The teardown has already detached the project to keep it in Keystone, so do not reverse that.
         return ()
     is_this_orders = adoption.name_of(child) == spec.effective_name(inputs.ref.name)
-    if not is_this_orders or not adoption.deletable(child, seen.ids) or projects.importers(child, seen):
+    if not is_this_orders or not adoption.is_safe_to_delete(child, seen.ids) or projects.importers(child, seen):
         return ()
-    return (on_delete(child, retain=False),)
+    return (set_deletion_policy(child, retain=False),)

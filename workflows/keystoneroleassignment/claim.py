@@ -54,18 +54,18 @@ def resolved_grant(joined: list[Body], seen: Observed) -> Grant | None:
             return None
 
 
-def joined_now(children: Manifests, seen: Observed) -> list[Body]:
+def currently_referenced_objects(children: Manifests, seen: Observed) -> list[Body]:
     """Returns the objects that the order's RoleAssignment refers to, or its revocation once that child is gone."""
     if assignment := assignment_of(children, seen):
-        return revocation.joined_by(korc.declared_resource(assignment), children.plane.namespace)
+        return revocation.referenced_objects(korc.declared_resource(assignment), children.plane.namespace)
     return [body for revoking in revocation.revocations(children.marks, seen) for body in revoking.joined]
 
 
-def made_grant(children: Manifests, seen: Observed) -> Grant | None:
+def current_grant(children: Manifests, seen: Observed) -> Grant | None:
     """Returns the grant that the order's children keep or are revoking. None without such children, or without ids."""
     assignment = assignment_of(children, seen)
     reported = reported_grant(assignment) if assignment else None
-    return reported or resolved_grant(joined_now(children, seen), seen)
+    return reported or resolved_grant(currently_referenced_objects(children, seen), seen)
 
 
 # -- the Lease --------------------------------------------------------------------------------------------------------
@@ -101,13 +101,13 @@ def foreign_lease(children: Manifests, grant: Grant | None, seen: Observed) -> C
     return None if _is_own(oldest, children) else oldest
 
 
-def taking(order: OrderRef, children: Manifests, grant: Grant, seen: Observed) -> tuple[Write, ...]:
+def acquire_lease(order: OrderRef, children: Manifests, grant: Grant, seen: Observed) -> tuple[Write, ...]:
     """Returns the next write with which the order gets this grant's Lease, and no other. Empty once it has.
 
     The Lease must not be known to be foreign. If it turns out to be, its creation reads it instead.
     """
     wanted = lease(children, grant)
-    if outdated := releasing_others(children, grant, seen):
+    if outdated := release_other_leases(children, grant, seen):
         return outdated
     spec = {"holderIdentity": order.workflow_id}
     live = seen.of(wanted)
@@ -122,13 +122,13 @@ def taking(order: OrderRef, children: Manifests, grant: Grant, seen: Observed) -
     return ()
 
 
-def releasing_others(children: Manifests, grant: Grant, seen: Observed) -> tuple[Write, ...]:
+def release_other_leases(children: Manifests, grant: Grant, seen: Observed) -> tuple[Write, ...]:
     """Releases the Lease of the order's former grant, after its role, actor or project has got a new id."""
     name = lease(children, grant)["metadata"]["name"]
     return _delete_leases([live for live in own_leases(children, seen) if live.metadata.name != name])
 
 
-def releasing_all(children: Manifests, seen: Observed) -> tuple[Write, ...]:
+def release_all_leases(children: Manifests, seen: Observed) -> tuple[Write, ...]:
     """Releases the order's Leases, after an order of another plane has come first."""
     return _delete_leases(own_leases(children, seen))
 
@@ -140,11 +140,11 @@ def _delete_leases(leases: list[Child]) -> tuple[Write, ...]:
 # -- leaving a grant --------------------------------------------------------------------------------------------------
 
 
-def leaving_grant(children: Manifests, seen: Observed) -> tuple[Write, ...]:
+def detach_from_grant(children: Manifests, seen: Observed) -> tuple[Write, ...]:
     """Returns the writes after which a removal of the order's children leaves the grant in Keystone."""
     writes = []
     for child in seen.of_kind(KORC_ROLE_ASSIGNMENT):
-        if not children.marks.sweeps(child.kind, child.metadata) or adoption.is_kept(child):
+        if not children.marks.sweeps(child.kind, child.metadata) or adoption.keeps_resource_on_delete(child):
             continue
         # Remove the child's credential while detaching it. Otherwise, K-ORC would grant the role again, even if the
         # owning order has just revoked it.
@@ -165,19 +165,19 @@ def decide_before_removal(
     """
     assignment = assignment_of(children, seen)
     held = own_leases(children, seen)
-    grant = made_grant(children, seen)
+    grant = current_grant(children, seen)
     is_revoked = assignment is None and not revocation.revocations(children.marks, seen)
-    is_detached = assignment is not None and adoption.is_kept(assignment)
+    is_detached = assignment is not None and adoption.keeps_resource_on_delete(assignment)
 
     if is_revoked:
         writes = _delete_leases(held)
     elif spare or is_detached or foreign_lease(children, grant, seen):
-        writes = (*leaving_grant(children, seen), *_delete_leases(held))
+        writes = (*detach_from_grant(children, seen), *_delete_leases(held))
     elif grant is not None and (former := _former_project(grant, children, seen)):
         # K-ORC revokes the role only on the new project, so make the revocation check the previous project.
-        writes = revocation.searching_on(assignment, former) if assignment else ()
+        writes = revocation.set_revocation_project(assignment, former) if assignment else ()
     elif grant is not None:
-        writes = taking(order, children, grant, seen)
+        writes = acquire_lease(order, children, grant, seen)
     elif held:
         writes = ()
     else:
@@ -202,13 +202,13 @@ def _former_project(grant: Grant, children: Manifests, seen: Observed) -> str:
 
 def _await_ids(children: Manifests, seen: Observed) -> RemovalDecision:
     """Waits for the ids of a grant that may be another order's. It does not wait if one of them cannot be found."""
-    joined = [seen.of(body) for body in joined_now(children, seen)]
+    joined = [seen.of(body) for body in currently_referenced_objects(children, seen)]
     existing = [live for live in joined if live is not None]
     if len(existing) < len(joined) or any(confirmation.cannot_resolve(live, seen) for live in existing):
         return RemovalDecision()
     left = (
         f"{mention(reference_to(live))} to be found, because the role assignment may belong to another order"
-        f" ({korc.quoted(live)})"
+        f" ({korc.quote_latest_message(live)})"
         for live in existing
         if not live.status.id
     )

@@ -13,8 +13,8 @@ from workflows.keystone.ids import reported_grant
 from workflows.keystone.provision import adoption
 from workflows.keystoneroleassignment import claim, reasons
 from workflows.keystoneroleassignment.group import group_key, group_of
-from workflows.keystoneroleassignment.refusals import refuse
-from workflows.reconcile.naming import keystone_name_key, order_named
+from workflows.keystoneroleassignment.refusals import rejection_verdict
+from workflows.reconcile.naming import keystone_name_key, order_from_labels
 from workflows.reconcile.observed import Body, Observed
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import StepInput
@@ -28,7 +28,7 @@ _RENAMED_COPY = (
 )
 
 
-def folded_group(spec: Spec) -> str:
+def normalized_group_name(spec: Spec) -> str:
     """Returns one name for all spellings of the order's group, or an empty string for a user's role."""
     return keystone_name_key(name_at(spec, "group"))
 
@@ -48,7 +48,7 @@ def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | No
     duplicates = [order for order in _orders_with_same_role(inputs, siblings) if _has_same_user_or_group(inputs, order)]
     if not duplicates:
         return None
-    oldest = membership.first_in_line(duplicates)["metadata"]
+    oldest = membership.oldest_duplicate(duplicates)["metadata"]
     if oldest["name"] == inputs.ref.name:
         return None
     actor = "group" if "group" in inputs.order.spec else "user"
@@ -58,9 +58,9 @@ def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | No
     else:
         message += f" {_RENAMED_COPY}"
     waiting = [order for order in duplicates if order["metadata"]["name"] != oldest["name"]]
-    if waiting and membership.first_in_line(waiting)["metadata"]["name"] == inputs.ref.name:
+    if waiting and membership.oldest_duplicate(waiting)["metadata"]["name"] == inputs.ref.name:
         message += " Deleting only the older order does not remove the access, because this order then grants the role."
-    return refuse(reasons.DUPLICATE, message)
+    return rejection_verdict(reasons.DUPLICATE, message)
 
 
 def possible_sharers(inputs: StepInput, siblings: Sequence[Body]) -> set[str]:
@@ -75,14 +75,14 @@ def is_shared(order: OrderRef, children: Manifests, sharers: set[str], seen: Obs
     Such an assignment is from an earlier release or a backup, and its order is paused, frozen or not reconciled yet.
     """
     own = claim.assignment_of(children, seen)
-    grant = claim.made_grant(children, seen)
+    grant = claim.current_grant(children, seen)
     if own is None or own.deleting or grant is None:
         return False
     for other in seen.of_kind(KORC_ROLE_ASSIGNMENT):
-        owner = order_named(order.kind, other.metadata.labels)
+        owner = order_from_labels(order.kind, other.metadata.labels)
         if owner is None or owner.cluster != order.labelled_cluster or owner.name not in sharers:
             continue
-        if not other.deleting and not adoption.is_kept(other) and reported_grant(other) == grant:
+        if not other.deleting and not adoption.keeps_resource_on_delete(other) and reported_grant(other) == grant:
             return True
     return False
 

@@ -13,7 +13,7 @@ from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup, projects
 from workflows.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
-from workflows.keystone.manifests import imported
+from workflows.keystone.manifests import import_manifest
 from workflows.keystone.provision import probing
 from workflows.keystoneroleassignment import reasons
 from workflows.reconcile.decision import WriteOperation, write
@@ -25,7 +25,7 @@ _PROBE = f"assignment-existing{lookup.BY_FILTER}"
 _PROOF = f"assignment-existing{lookup.PROOF_AFTER}"
 
 
-def check_consent(order: OrderRef, plane: ControlPlane, project: Child | None) -> Verdict | None:
+def check_project_allowed(order: OrderRef, plane: ControlPlane, project: Child | None) -> Verdict | None:
     """Refuses a role on an imported project whose id the namespace's entry does not list.
 
     The KeystoneProject checks that too, but it may be paused, and the owner of a target cluster can write its status.
@@ -34,7 +34,7 @@ def check_consent(order: OrderRef, plane: ControlPlane, project: Child | None) -
         return None
     ids = {projects.imported_id(project), project.status.id} - {""}
     is_reserved = projects.is_reserved(plane, project.status.resource.get("name", ""))
-    if ids and not is_reserved and all(projects.allows(plane, order, id_) for id_ in ids):
+    if ids and not is_reserved and all(projects.is_project_allowed(plane, order, id_) for id_ in ids):
         return None
     message = (
         f"ControlPlane {plane.key} does not allow the existing project with ID {projects.imported_id(project)!r} for"
@@ -44,13 +44,13 @@ def check_consent(order: OrderRef, plane: ControlPlane, project: Child | None) -
     return not_ready(reasons.ASSIGNMENT_READY, reasons.PROJECT_NOT_ALLOWED, message, REFRESH_SECONDS)
 
 
-def decide_ungranted(assignment: Body, described: str, children: Manifests, seen: Observed) -> ChildState:
+def check_not_already_granted(assignment: Body, described: str, children: Manifests, seen: Observed) -> ChildState:
     """Returns READY once Keystone is shown to lack the grant that `assignment` would make, and COLLISION if it has it.
 
     described  the grant, for messages: `role 'member' of group …`
     """
     plane = children.plane
-    probe = imported(children, KORC_ROLE_ASSIGNMENT, _PROBE, assignment["spec"]["resource"])
+    probe = import_manifest(children, KORC_ROLE_ASSIGNMENT, _PROBE, assignment["spec"]["resource"])
     proof = lookup.proof_for(children.name(_PROOF), KORC_ROLE_ASSIGNMENT, children.marks, plane, plane.cred_ref)
     message = f"Checking whether the {described} is already assigned in Keystone"
     match look_up(Lookup(probes=[probe], proof=proof, marks=children.marks, message=message), seen):

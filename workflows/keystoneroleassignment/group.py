@@ -41,28 +41,28 @@ def decide_group(group: Group, assignment: Body, children: Manifests, seen: Obse
     """Imports the domain and then the group. The assignment must not be written before the state is READY."""
     domain = manifests.domain(children, group)
     state = decide_child(domain, children.marks, seen)
-    state = role_assignment.repeat_if_lost(state, domain, assignment, children.marks, seen) or state
+    state = role_assignment.recreate_import_if_lost(state, domain, assignment, children.marks, seen) or state
     state = _check_imported_name(state, group.domain_name, f"domain {group.domain_name!r}")
     if not state.ready:
         return state
 
     imported = manifests.group(children, group)
     state = decide_child(imported, children.marks, seen, {"domainID": domain})
-    state = role_assignment.repeat_if_lost(state, imported, assignment, children.marks, seen) or state
+    state = role_assignment.recreate_import_if_lost(state, imported, assignment, children.marks, seen) or state
     state = _check_imported_name(state, group.name, str(group))
     if not state.ready or state.child is None:
         return state
 
     live = seen.of(assignment)
     is_gone = live is not None and _NO_SUCH_GROUP in korc.latest_message(live)
-    if is_gone and not korc.just_fetched(state.child, seen.now):
+    if is_gone and not korc.was_just_fetched(state.child, seen.now):
         # Recreate the Group import, because K-ORC would keep using the old ID even after the group is created again.
         message = f"The {group} was deleted in Keystone before the role was assigned. Looking up the group again."
         return ChildState(phase=Phase.WAITING, message=message, writes=(write(WriteOperation.DELETE, imported),))
     return state
 
 
-def imports_another(group: Group, children: Manifests, seen: Observed) -> bool:
+def imports_other_group(group: Group, children: Manifests, seen: Observed) -> bool:
     """True if the order's import of the group, or of its domain, searches for a name other than the ordered one."""
     for wanted in (manifests.domain(children, group), manifests.group(children, group)):
         live = seen.of(wanted)
@@ -81,7 +81,7 @@ def _check_imported_name(state: ChildState, name: str, described: str) -> ChildS
     """
     if state.child is None or state.writes:
         return state
-    if korc.pending_external(state.child):
+    if korc.import_found_nothing(state.child):
         # Mention both causes, because K-ORC reports a failed search as an empty result.
         message = f"Keystone has no {described}, or the lookup failed. The order resumes once it is found."
         return replace(state, message=message)

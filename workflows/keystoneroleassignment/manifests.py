@@ -13,34 +13,36 @@ from workflows.api.kinds import (
     KORC_USER,
 )
 from workflows.api.plane_spec import Group
-from workflows.children.manifests import Manifests, plain_marks
-from workflows.keystone.manifests import imported, managed
+from workflows.children.manifests import Manifests, default_ownership_marks
+from workflows.keystone.manifests import import_manifest, managed_manifest
 from workflows.keystone.membership import GroupMembership, Membership
 from workflows.reconcile.observed import Body
 
-marks = partial(plain_marks, "roleassignment")
+marks = partial(default_ownership_marks, "roleassignment")
 
 
 def role(children: Manifests, name: str) -> Body:
-    return imported(children, KORC_ROLE, "role", {"name": name})
+    return import_manifest(children, KORC_ROLE, "role", {"name": name})
 
 
 def domain(children: Manifests, named: Group) -> Body:
-    return imported(children, KORC_DOMAIN, "domain", {"name": named.domain_name})
+    return import_manifest(children, KORC_DOMAIN, "domain", {"name": named.domain_name})
 
 
 def group(children: Manifests, named: Group) -> Body:
-    return imported(children, KORC_KEYSTONE_GROUP, "group", {"name": named.name, "domainRef": children.name("domain")})
+    return import_manifest(
+        children, KORC_KEYSTONE_GROUP, "group", {"name": named.name, "domainRef": children.name("domain")}
+    )
 
 
 def assignment(children: Manifests, membership: Membership | GroupMembership) -> Body:
     """Returns the manifest of the RoleAssignment, which refers to the role, the user or group, and the project."""
-    references = joined(children, membership)
+    references = assignment_references(children, membership)
     resource = {f"{field.removesuffix('ID')}Ref": body["metadata"]["name"] for field, body in references.items()}
-    return managed(children, KORC_ROLE_ASSIGNMENT, "assignment", resource)
+    return managed_manifest(children, KORC_ROLE_ASSIGNMENT, "assignment", resource)
 
 
-def joined(children: Manifests, membership: Membership | GroupMembership) -> dict[str, Body]:
+def assignment_references(children: Manifests, membership: Membership | GroupMembership) -> dict[str, Body]:
     """Returns the objects that the assignment refers to, by the field of its status that has their id."""
     if isinstance(membership, GroupMembership):
         actor = {"groupID": children.child(KORC_KEYSTONE_GROUP, "group")}

@@ -17,7 +17,7 @@ LONGEST_ROLE = 64
 References = Mapping[str, Sequence[Body]]
 
 
-def check_consent(inputs: StepInput) -> Verdict | None:
+def check_role_and_group_allowed(inputs: StepInput) -> Verdict | None:
     """Refuses a role or a group that the plane does not allow for the order's namespace."""
     return _role_not_allowed(inputs) or _group_not_allowed(inputs)
 
@@ -33,7 +33,7 @@ def _role_not_allowed(inputs: StepInput) -> Verdict | None:
         return None
     admitted = json.dumps(allowed, ensure_ascii=False)
     refused = json.dumps(role, ensure_ascii=False)
-    return refuse(
+    return rejection_verdict(
         reasons.NOT_ALLOWED,
         f'Role {refused} is not allowed in namespace "{ref.namespace}" on {ref.location}. ControlPlane {plane.key}'
         f" allows roles {admitted}. The order is frozen until the role is added to the namespace's allowedRoles in"
@@ -63,7 +63,7 @@ def _group_not_allowed(inputs: StepInput) -> Verdict | None:
             " The namespace assignment has no allowedGroups. CobaltCore's ControlPlane CRD drops that field, so no"
             " group can be allowed on a cluster with that CRD."
         )
-    return refuse(reasons.GROUP_NOT_ALLOWED, message)
+    return rejection_verdict(reasons.GROUP_NOT_ALLOWED, message)
 
 
 def check_order(inputs: StepInput, references: References) -> Verdict | None:
@@ -76,8 +76,8 @@ def _check_role_length(role: str) -> Verdict | None:
     if len(role) <= LONGEST_ROLE:
         return None
     message = f"spec.role has {len(role)} characters, but K-ORC accepts at most {LONGEST_ROLE}; order another role."
-    return refuse(reasons.ERROR, message)
+    return rejection_verdict(reasons.ERROR, message)
 
 
-def refuse(reason: str, message: str) -> Verdict:
+def rejection_verdict(reason: str, message: str) -> Verdict:
     return not_ready(reasons.ASSIGNMENT_READY, reason, message, REFRESH_SECONDS)

@@ -7,7 +7,7 @@ from typing import Any
 
 from workflows.children.removal import RemovalDecision
 from workflows.keystoneservice import reasons
-from workflows.keystoneservice.declared_blocks import undeclared
+from workflows.keystoneservice.declared_blocks import undeclared_block_verdict
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.verdict import not_ready
 
@@ -42,7 +42,7 @@ class BlockCondition:
 
     def when_undeclared(self, sweep: RemovalDecision) -> Decision:
         """Removes the status of a block that the spec lacks. Its condition is True once its children are gone."""
-        decision = self.while_sweeping(sweep) or Decision(verdict=undeclared(self.field))
+        decision = self.while_sweeping(sweep) or Decision(verdict=undeclared_block_verdict(self.field))
         return replace(decision, fields={self.field: None})
 
     def _wait(self, message: str, sweep: RemovalDecision) -> Decision:

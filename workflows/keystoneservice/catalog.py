@@ -39,7 +39,7 @@ def decide_catalog(
     """
     if catalog is None:
         return CATALOG_CONDITION.when_undeclared(sweep)
-    entry = manifests.entry(order, catalog)
+    entry = manifests.catalog_manifests(order, catalog)
     if former:
         return CATALOG_CONDITION.while_replacing(sweep, former, _catalog_status(entry, seen, with_ids=False))
 
@@ -50,7 +50,7 @@ def decide_catalog(
     return replace(decision, fields={"catalog": _catalog_status(entry, seen, with_ids=has_own_service)})
 
 
-def name_other_services(registered: Decision, others: Sequence[Child]) -> Decision:
+def warn_about_other_services(registered: Decision, others: Sequence[Child]) -> Decision:
     """Adds a warning to the True condition if the catalog has other services of the same type.
 
     The status gets their ids, so that the watcher can signal the order when one of them is deleted.
@@ -69,9 +69,9 @@ def _decide_service(order: ServiceOrder, entry: CatalogManifests, seen: Observed
             " service, or create an order with a different serviceName. After adoption, deleting the order"
             " deletes the service and all its endpoints."
         ),
-        recreate=recreate.catalog(order.spec) if order.spec else "",
+        recreate=recreate.catalog_instructions(order.spec) if order.spec else "",
     )
-    return provisioning.decide_probed(order.ref, probed, seen)
+    return provisioning.decide_managed_resource(order.ref, probed, seen)
 
 
 def _catalog_status(entry: CatalogManifests, seen: Observed, *, with_ids: bool) -> dict[str, object]:

@@ -9,7 +9,7 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import WAIT_SECONDS
 
 
-def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.GateFailure | None:
+def check_registration_allowed(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.GateFailure | None:
     """Returns why the order is frozen, or None if its ControlPlane allows the namespace to register services."""
     if plane is None:
         return gates.plane_not_found(plane_key)

@@ -19,7 +19,7 @@ from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_US
 from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus, KeystoneServiceSpec
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone.legacy import with_folded_claim
-from workflows.keystone.provision.adoption import is_interim
+from workflows.keystone.provision.adoption import declares_temporary_name
 from workflows.keystone.provision.probing import acquire_claim
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice import manifests
@@ -90,14 +90,14 @@ def former_identity(
 def may_have_former_identity(order: ServiceOrder, block: Catalog | Account | None, seen: Observed) -> bool:
     """True if a child's name differs from the spec, so that the child may have been made for an earlier spec.
 
-    Only then does the step have to read the Leases that `deciding_claims` names.
+    Only then does the step have to read the Leases that `claims_to_read` names.
     """
     if block is None:
         return False
     return bool(_find_former_identity(order, block, _AS_IF_NEVER_EDITED, seen).names)
 
 
-def deciding_claims(order: ServiceOrder, block: Catalog | Account | None, seen: Observed) -> tuple[str, ...]:
+def claims_to_read(order: ServiceOrder, block: Catalog | Account | None, seen: Observed) -> tuple[str, ...]:
     """Returns the names of the Leases that `former_identity` needs.
 
     They are the claims on the names in the spec, and those on the names that the children have now.
@@ -146,7 +146,7 @@ def wanted_names(ref: OrderRef, spec: KeystoneServiceSpec) -> dict[Kind, str]:
     return names
 
 
-def cited_ids(status: Mapping[str, Any]) -> frozenset[str]:
+def other_service_ids(status: Mapping[str, Any]) -> frozenset[str]:
     """Returns the Keystone ids of the other services of the same type, which the order's message names."""
     catalog = status.get("catalog") or {}
     return frozenset(catalog.get("otherServiceIDs") or ())
@@ -312,7 +312,7 @@ def _live_claims(order: ServiceOrder, block: Catalog | Account, seen: Observed) 
 
 def _service_claims(order: ServiceOrder, catalog: Catalog) -> tuple[str, ...]:
     """Returns the name of the claim for this service, and the name that earlier releases gave that claim."""
-    entry = manifests.entry(order, catalog)
+    entry = manifests.catalog_manifests(order, catalog)
     return entry.claim, entry.folded_claim
 
 
@@ -332,7 +332,7 @@ def _user_and_project(order: ServiceOrder, seen: Observed) -> list[Child]:
 def _identifying_fields(child: Child) -> dict[str, Any]:
     """Returns the child's resource or filter. It omits the placeholder name under which a resource is created."""
     fields = resource_of(child.spec)
-    if "resource" in child.spec and is_interim(child):
+    if "resource" in child.spec and declares_temporary_name(child):
         return {key: value for key, value in fields.items() if key != "name"}
     return fields
 

@@ -25,13 +25,13 @@ from workflows.api.orders.keystoneservice import Account, Catalog, KeystoneServi
 from workflows.api.secret import SecretMetadata
 from workflows.children.manifests import Manifests
 from workflows.delivery.secret import delivered_name
-from workflows.keystone.manifests import imported, managed
+from workflows.keystone.manifests import import_manifest, managed_manifest
 from workflows.keystone.services.catalog import CatalogManifests, EndpointSuffixes
 from workflows.logins.passwords import GENERATION, STEM
 from workflows.reconcile.inherited import InheritedMetadata
 from workflows.reconcile.naming import claim_name, keystone_name_key
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import OwnershipMarks, owners
+from workflows.reconcile.ownership import OwnershipMarks, build_owner_references
 
 Body = dict[str, Any]
 
@@ -119,10 +119,10 @@ def _owners(order: ServiceOrder, namespace: str) -> list[Body]:
     if namespace != order.ref.namespace:
         # Kubernetes does not allow owner references across namespaces.
         return []
-    return owners("KeystoneService", namespace, order.ref.name, order.uid, order.namespace_uid)
+    return build_owner_references("KeystoneService", namespace, order.ref.name, order.uid, order.namespace_uid)
 
 
-def entry(order: ServiceOrder, catalog: Catalog) -> CatalogManifests:
+def catalog_manifests(order: ServiceOrder, catalog: Catalog) -> CatalogManifests:
     return CatalogManifests(
         children=order.children,
         type=catalog.service_type,
@@ -141,7 +141,7 @@ def domain(order: ServiceOrder, account: Account) -> Body | None:
 
 
 def domain_import(order: ServiceOrder, account: Account) -> Body:
-    return imported(order.children, KORC_DOMAIN, "domain", {"name": account.effective_domain(order.plane)})
+    return import_manifest(order.children, KORC_DOMAIN, "domain", {"name": account.effective_domain(order.plane)})
 
 
 def domain_handle(order: ServiceOrder, account: Account) -> str:
@@ -157,18 +157,18 @@ def domain_handle(order: ServiceOrder, account: Account) -> str:
 
 def project_probe(order: ServiceOrder, account: Account) -> Body:
     """Builds the import that shows whether the name of a project that is to be created is taken."""
-    return imported(order.children, KORC_PROJECT, "project-probe", _project_fields(order, account))
+    return import_manifest(order.children, KORC_PROJECT, "project-probe", _project_fields(order, account))
 
 
 def project(order: ServiceOrder, account: Account) -> Body:
     """Builds a managed Project for `create: true`. Otherwise it builds an import, which never deletes the project."""
     if account.project.create:
-        return managed(order.children, KORC_PROJECT, "project", _project_fields(order, account))
-    return imported(order.children, KORC_PROJECT, "project", _project_fields(order, account))
+        return managed_manifest(order.children, KORC_PROJECT, "project", _project_fields(order, account))
+    return import_manifest(order.children, KORC_PROJECT, "project", _project_fields(order, account))
 
 
 def user_probe(order: ServiceOrder, account: Account) -> Body:
-    return imported(order.children, KORC_USER, "user-probe", _user_fields(order, account))
+    return import_manifest(order.children, KORC_USER, "user-probe", _user_fields(order, account))
 
 
 def user_reference(order: ServiceOrder) -> Body:
@@ -187,7 +187,7 @@ def user(order: ServiceOrder, account: Account, generation: int, annotation: str
         "passwordRef": order.children.name(f"{STEM}{generation}"),
     }
     annotations = {} if annotation is None else {GENERATION: annotation}
-    return managed(order.children, KORC_USER, "user", resource, annotations)
+    return managed_manifest(order.children, KORC_USER, "user", resource, annotations)
 
 
 def user_claim(order: ServiceOrder, account: Account) -> str:
@@ -217,7 +217,7 @@ def role_slug(role: str) -> str:
 
 def role_import(order: ServiceOrder, role: str) -> Body:
     """Builds the import of a global role. Each order has its own, so that no order deletes one that another needs."""
-    return imported(order.children, KORC_ROLE, f"role-{role_slug(role)}", {"name": role})
+    return import_manifest(order.children, KORC_ROLE, f"role-{role_slug(role)}", {"name": role})
 
 
 def assignment(order: ServiceOrder, role: str) -> Body:
@@ -228,7 +228,7 @@ def assignment(order: ServiceOrder, role: str) -> Body:
         "userRef": children.name("user"),
         "projectRef": children.name("project"),
     }
-    return managed(children, KORC_ROLE_ASSIGNMENT, f"assign-{slug}", resource)
+    return managed_manifest(children, KORC_ROLE_ASSIGNMENT, f"assign-{slug}", resource)
 
 
 def _project_fields(order: ServiceOrder, account: Account) -> Body:

@@ -37,12 +37,12 @@ _SUFFIXES = {
 """The names that the product gives to children, without the order's prefix."""
 
 
-def children(marks: OwnershipMarks, seen: Observed) -> list[Child]:
+def unsupported_children(marks: OwnershipMarks, seen: Observed) -> list[Child]:
     """Returns the children with the order's labels that this product could not have made."""
-    return unknown_children(marks, seen, lambda child: could_make(child, marks.prefix))
+    return unknown_children(marks, seen, lambda child: is_supported_child(child, marks.prefix))
 
 
-def could_make(child: Child, prefix: str) -> bool:
+def is_supported_child(child: Child, prefix: str) -> bool:
     """True if this product makes a child with this name and these references, for some spec."""
     suffix = child.metadata.name.removeprefix(prefix)
     resource = child.spec.get("resource") or {}

@@ -11,10 +11,10 @@ from workflows.api.controlplane import BUILT_IN_SERVICES
 from workflows.api.kinds import KORC_USER
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.children.manifests import Manifests
-from workflows.children.state import ChildState, Phase, applies, blocking
+from workflows.children.state import ChildState, Phase, has_apply_write, worst_unready_state
 from workflows.delivery.secret import delivered_reference
 from workflows.keystone import korc
-from workflows.keystone.child import blocked, reasons_by_phase
+from workflows.keystone.child import blocked_decision, reasons_by_phase
 from workflows.keystone.provision import adoption, probing, provisioning
 from workflows.keystoneuser import manifests, reasons, schedule
 from workflows.logins import passwords
@@ -23,7 +23,7 @@ from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Body, Observed
 from workflows.reconcile.payloads import StepInput
-from workflows.reconcile.times import nearest
+from workflows.reconcile.times import earliest_future_time
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 RESERVED = (*BUILT_IN_SERVICES, "neutron-nova", "hypervisor-operator")
@@ -104,7 +104,7 @@ def decide(order: UserOrder, find_delay: FindDelay, seen: Observed) -> Decision:
         if delay is None:
             generation = wanted.highest
 
-    user = provisioning.decide_probed(order.inputs.ref, _managed_user(order, generation), seen)
+    user = provisioning.decide_managed_resource(order.inputs.ref, _managed_user(order, generation), seen)
     applied = passwords.decide_applied(order.inputs.ref, children, generation, live, seen.now)
     secret = ChildState(phase=Phase.READY)
     if passwords.needs_secret(user, live, applied):
@@ -112,18 +112,22 @@ def decide(order: UserOrder, find_delay: FindDelay, seen: Observed) -> Decision:
 
     writes = secret.writes
     # Apply the User only after its password Secret exists.
-    if secret.ready or not applies(user):
+    if secret.ready or not has_apply_write(user):
         writes += user.writes
     if delay:
         writes += delay.writes
     writes += passwords.tidy_secrets(children, generation, user, applied, order.delivered, seen)
 
     status = _user_status(order, live, seen)
-    if live is not None and passwords.keeps_refusing(children, live, seen) and not adoption.declares_disabled(live):
+    if (
+        live is not None
+        and passwords.is_rotation_rejected(children, live, seen)
+        and not adoption.declares_disabled(live)
+    ):
         # Report a separate reason, so that dependent orders know that the old password still works.
         decision = _report_rejected_rotation(live, status)
-    elif blocker := blocking([secret, user, applied]):
-        decision = blocked(reasons.USER_READY, children.plane, blocker, _REASONS)
+    elif blocker := worst_unready_state([secret, user, applied]):
+        decision = blocked_decision(reasons.USER_READY, children.plane, blocker, _REASONS)
     else:
         decision = _report_provisioned(order, status, delay, seen)
     return replace(decision, writes=writes, fields=status.model_dump(mode="json", by_alias=True))
@@ -187,7 +191,7 @@ def _user_status(order: UserOrder, live: Child | None, seen: Observed) -> Keysto
 def _report_rejected_rotation(user: Child, status: KeystoneUserStatus) -> Decision:
     message = (
         f"Keystone keeps rejecting the new password (generation {passwords.generation_of(user)}). The current password"
-        f" (generation {status.password_generation}) stays valid meanwhile. {korc.quoted(user)}"
+        f" (generation {status.password_generation}) stays valid meanwhile. {korc.quote_latest_message(user)}"
     )
     return Decision(verdict=not_ready(reasons.USER_READY, reasons.ROTATION_REFUSED, message))
 
@@ -204,6 +208,6 @@ def _report_provisioned(
         message=f"User {order.name!r} exists in domain {order.children.plane.admin_domain!r} with password generation"
         f" {status.password_generation}{waits}.",
         requeue_after=delay.requeue_after if delay else None,
-        until=nearest(seen.now, status.next_password_rotation, status.password_expires_at),
+        until=earliest_future_time(seen.now, status.next_password_rotation, status.password_expires_at),
     )
     return Decision(verdict=verdict, linger=delay is not None and delay.linger)

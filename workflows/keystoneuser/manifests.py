@@ -9,8 +9,8 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_USER
 from workflows.api.orders.keystoneuser import KeystoneUserSpec
 from workflows.children.manifests import Manifests
-from workflows.delivery.secret import delivering_marks
-from workflows.keystone.manifests import imported, managed
+from workflows.delivery.secret import marks_with_delivered_secret
+from workflows.keystone.manifests import import_manifest, managed_manifest
 from workflows.keystoneuser import reasons
 from workflows.logins import passwords
 from workflows.logins.clouds import DOCUMENT
@@ -21,17 +21,17 @@ from workflows.reconcile.payloads import ObservedOrder
 
 LAYOUT = layout((DOCUMENT, "password"), "credentials", reasons.WAITING)
 
-marks = partial(delivering_marks, "user")
+marks = partial(marks_with_delivered_secret, "user")
 
 
 def probe(children: Manifests, name: str) -> dict[str, Any]:
-    return imported(children, KORC_USER, "user-probe", {"name": name, "domainRef": children.plane.domain_handle})
+    return import_manifest(children, KORC_USER, "user-probe", {"name": name, "domainRef": children.plane.domain_handle})
 
 
 def user(children: Manifests, name: str, generation: int) -> dict[str, Any]:
     password = children.name(f"{passwords.STEM}{generation}")
     resource = {"name": name, "domainRef": children.plane.domain_handle, "passwordRef": password}
-    return managed(children, KORC_USER, "user", resource, {passwords.GENERATION: str(generation)})
+    return managed_manifest(children, KORC_USER, "user", resource, {passwords.GENERATION: str(generation)})
 
 
 def claim(plane: ControlPlane, name: str) -> str:

@@ -16,7 +16,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_USER
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.rotation import Lifetime, password_lifetime
-from workflows.children.manifests import Manifests, requested
+from workflows.children.manifests import Manifests, read_requested_generation
 from workflows.delivery.backup import Delivery, decide_delivery
 from workflows.delivery.external_secrets import preflight
 from workflows.logins import passwords
@@ -67,7 +67,7 @@ def wanted_generation(
         return WantedGeneration(max(spec.password_generation, status.password_generation or 1))
 
     current = passwords.generation_of(user)
-    highest_requested = max(spec.password_generation, requested(user))
+    highest_requested = max(spec.password_generation, read_requested_generation(user))
     at = next_rotation(spec.rotation, user, status.last_password_rotation)
     scheduled = is_due(children, user, at, status.password_generation, seen.now)
     cause = rotation_cause(children, user, delivered, seen, requested=highest_requested > current, scheduled=scheduled)
@@ -84,7 +84,7 @@ def wanted_generation(
     return WantedGeneration(current, is_due=cause is RotationCause.SCHEDULED)
 
 
-def delay(
+def scheduled_rotation_delay(
     namespace: str, deleting: Sequence[str], delivery: Delivery | Verdict, unwritable: str, user: Child, seen: Observed
 ) -> RotationDelay | None:
     """Returns what a scheduled rotation has to wait for. None if it can begin.
@@ -102,10 +102,10 @@ def delay(
     verdict = decide_delivery(delivery, seen).verdict
     if not verdict.status:
         return _delay_until_delivered(verdict)
-    return until_writable(unwritable) or _delay_until_pushed_again(delivery, user, seen)
+    return delay_until_writable(unwritable) or _delay_until_pushed_again(delivery, user, seen)
 
 
-def until_writable(unwritable: str) -> RotationDelay | None:
+def delay_until_writable(unwritable: str) -> RotationDelay | None:
     """Returns the delay for this reason why a Secret cannot be written. None if the reason is empty."""
     if not unwritable:
         return None
@@ -126,7 +126,7 @@ def _delay_until_pushed_again(delivery: Delivery, user: Child, seen: Observed) -
     pushed = seen.of(push)
     if not delivery.backs_up or pushed is None:
         return None
-    check = preflight(push, pushed, passwords.subject_of(user), seen.now)
+    check = preflight(push, pushed, passwords.password_identifier(user), seen.now)
     if check.passed:
         return None
     writes = () if check.pending else (check.request,)

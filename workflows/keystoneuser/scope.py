@@ -64,10 +64,10 @@ def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequenc
         return ProjectScope(project, domain, refused)
 
     roles = references["role"]
-    if not membership.granted(roles):
+    if not membership.granted_assignments(roles):
         message = (
             f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has assigned a role to this user on"
             f" KeystoneProject {name!r}, which spec.secret.projectRef refers to. Order a role, or remove that field."
         )
         return ProjectScope(project, domain, not_ready(DELIVERY_READY, membership.NO_ROLE, message, REFRESH_SECONDS))
-    return ProjectScope(project, domain, membership.check_withdrawn(DELIVERY_READY, roles))
+    return ProjectScope(project, domain, membership.check_all_roles_missing(DELIVERY_READY, roles))

@@ -24,7 +24,7 @@ from workflows.api.lockout import (
     LockoutPhase,
     LockoutReport,
     project_entry,
-    version_of,
+    spec_version,
 )
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind
@@ -82,7 +82,7 @@ class TenantOrder:
 
     @property
     def version(self) -> str:
-        return version_of(self.meta.uid, self.meta.generation)
+        return spec_version(self.meta.uid, self.meta.generation)
 
     @property
     def paused(self) -> bool:
@@ -157,14 +157,14 @@ class Tenant:
     read_at: datetime | None = None
 
 
-def begun(lockout: Lockout, now: datetime) -> LockoutReport:
+def starting_report(lockout: Lockout, now: datetime) -> LockoutReport:
     """Returns the report that a pass starts from: the last one without its error, or a new one."""
     if lockout.report is None:
         return LockoutReport(requested=lockout.requested, phase=lockout.phase, entered=now)
     return lockout.report.model_copy(update={"trouble": ""})
 
 
-def intact(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
+def complete_paused_orders(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
     """Returns the versions (uid and generation) of the paused orders that were complete when the lockout began.
 
     An undo restores these orders despite their pause. The result is stored on the Lease, because the lockout overwrites
@@ -176,7 +176,7 @@ def intact(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
     return frozenset([*lockout.intact, *versions][:_MOST_RECORDED])
 
 
-def unready(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
+def preexisting_faults(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
     """Returns the `fault_key` of each order that was not complete before the lockout.
 
     An undo does not wait for such an order to become Ready if it reports the same reason again.
@@ -194,7 +194,7 @@ def disabled_projects(lockout: Lockout, accesses: Sequence[AccessEntry]) -> froz
     return frozenset(list(dict.fromkeys([*sorted(lockout.projects), *entries]))[:_MOST_PROJECTS])
 
 
-def after_taking(
+def report_after_revoking(
     report: LockoutReport, accesses: Sequence[AccessEntry], tenant: Tenant, now: datetime
 ) -> LockoutReport:
     """Returns the report after a pass that revokes access. `tenant` must have been read before that pass."""
@@ -205,7 +205,7 @@ def after_taking(
     return _enter_phase(report, phase, now).listing(entries)
 
 
-def after_giving_back(
+def report_after_enabling(
     lockout: Lockout, report: LockoutReport, accesses: Sequence[AccessEntry], tenant: Tenant, now: datetime
 ) -> LockoutReport:
     """Returns the report after a pass that restores access."""
@@ -216,7 +216,7 @@ def after_giving_back(
     return _enter_phase(report, phase, now).listing(entries)
 
 
-def after_restoring(lockout: Lockout, report: LockoutReport, tenant: Tenant, now: datetime) -> LockoutReport:
+def report_after_restoring(lockout: Lockout, report: LockoutReport, tenant: Tenant, now: datetime) -> LockoutReport:
     """Returns the report while the orders become Ready again. It has the earlier entries, and one for each order."""
     entries = [entry for entry in report.accesses if entry.what not in (WHOLE_ORDER, _ORDERS)]
     unusable = {entry.order for entry in entries if entry.final}
@@ -236,7 +236,7 @@ def after_restoring(lockout: Lockout, report: LockoutReport, tenant: Tenant, now
     return _enter_phase(report, phase, now).listing([*entries, *orders])
 
 
-def without_plane(lockout: Lockout, report: LockoutReport, now: datetime) -> LockoutReport:
+def report_without_plane(lockout: Lockout, report: LockoutReport, now: datetime) -> LockoutReport:
     """Returns the report for a namespace without a ControlPlane, whose servers and credentials are then unknown.
 
     The request still applies to a ControlPlane that is created there later.
@@ -253,7 +253,7 @@ def is_expired(report: LockoutReport, now: datetime) -> bool:
     return report.phase is LockoutPhase.RESTORED and _seconds_in_phase(report, now) >= KEPT_SECONDS
 
 
-def pause(report: LockoutReport, now: datetime) -> float | None:
+def seconds_until_next_pass(report: LockoutReport, now: datetime) -> float | None:
     """Returns the seconds until the next pass, or None if no further pass is needed."""
     if report.phase is LockoutPhase.RESTORED:
         return KEPT_SECONDS

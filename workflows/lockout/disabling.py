@@ -19,10 +19,10 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT, KORC_PROJECT
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
-from workflows.children.progress import LockoutProgress, done, impossible, pending
+from workflows.children.progress import LockoutProgress, access_done, access_pending, access_unchangeable
 from workflows.children.state import Phase
 from workflows.keystone import korc, lookup
-from workflows.keystone.child import decide_child, retry_latched, switch_login, unlatch
+from workflows.keystone.child import decide_child, force_korc_retry, retry_terminal_error, switch_credentials_ref
 from workflows.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 from workflows.keystone.provision import adoption
 from workflows.reconcile.decision import Write, WriteOperation, annotate, patch, write
@@ -55,14 +55,16 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
     what  names the resource in the lockout's report, such as `user nova`
     """
     if child.deleting:
-        return pending(what, f"The resource is being deleted ({korc.quoted(child)}).")
+        return access_pending(what, f"The resource is being deleted ({korc.quote_latest_message(child)}).")
     if not child.status.id:
         retry = _retry_creation(child, children, lockout, seen)
-        return pending(what, f"K-ORC has not found the resource in Keystone yet ({korc.quoted(child)}).", retry)
+        return access_pending(
+            what, f"K-ORC has not found the resource in Keystone yet ({korc.quote_latest_message(child)}).", retry
+        )
 
-    before = recorded(child)
+    before = state_before_lockout(child)
     if before is StateBeforeLockout.GONE:
-        return done(what, "The resource no longer exists in Keystone.")
+        return access_done(what, "The resource no longer exists in Keystone.")
     request = lockout.requested.isoformat()
     is_disabled = adoption.declares_disabled(child)
     # Each new `revoke` command reads the resource again, because an administrator may have enabled it in the meantime.
@@ -72,7 +74,7 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
     if not is_disabled and before is StateBeforeLockout.ENABLED and not korc.up_to_date(child):
         # An undo was interrupted. Keep the recorded state, because a new read could show the resource as still disabled
         # by the lockout.
-        return pending(
+        return access_pending(
             what, "The resource is being disabled again.", [_disable(child, before, request, children, None)]
         )
     return _read_and_disable(what, child, request, children, seen)
@@ -80,10 +82,10 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
 
 def decide_enabled(what: str, child: Child, children: Manifests, seen: Observed) -> LockoutProgress:
     """Enables the resource if the lockout has disabled it, and then removes the lockout's annotations."""
-    before = recorded(child)
+    before = state_before_lockout(child)
     if before is StateBeforeLockout.GONE:
-        return impossible(what, "The resource no longer exists in Keystone.")
-    if korc.vanished(child):
+        return access_unchangeable(what, "The resource no longer exists in Keystone.")
+    if korc.is_deleted_in_keystone(child):
         return _verify_404(what, child, children, seen)
 
     forget: tuple[Write, ...] = ()
@@ -92,12 +94,12 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Observed)
     # The undo enables only what the lockout found enabled, so that it never overrides an administrator.
     if before is not StateBeforeLockout.ENABLED:
         if adoption.declares_disabled(child):
-            return impossible(
+            return access_unchangeable(
                 what,
                 "The resource stays disabled, because it may already have been disabled before access was revoked.",
                 forget,
             )
-        return done(what, writes=forget)
+        return access_done(what, writes=forget)
 
     if adoption.declares_disabled(child):
         return _enable(what, child, children, seen)
@@ -108,7 +110,7 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Observed)
     return LockoutProgress(progress.accesses, forget)
 
 
-def recorded(child: Child) -> StateBeforeLockout | None:
+def state_before_lockout(child: Child) -> StateBeforeLockout | None:
     """Returns the state that a lockout has recorded on the child, or None if there is no valid record."""
     value, _, missing_id = child.metadata.annotations.get(BEFORE, "").partition(" ")
     if value not in tuple(StateBeforeLockout):
@@ -119,22 +121,22 @@ def recorded(child: Child) -> StateBeforeLockout | None:
     return StateBeforeLockout(value)
 
 
-def forgetting_read(child: Child) -> dict[str, Any] | None:
+def patch_to_force_reread(child: Child) -> dict[str, Any] | None:
     """Returns a patch that makes the lockout read a restored child's resource again, or None if it will anyway."""
     if _READ_FOR not in child.metadata.annotations:
         return None
     return {"metadata": {"annotations": {_READ_FOR: None}}}
 
 
-def is_in_doubt(child: Child) -> bool:
+def has_unconfirmed_404(child: Child) -> bool:
     """True if K-ORC has stopped on the child after a 404, and the lockout has not proved that the resource is gone.
 
     A gateway may have sent the 404, so the resource may still exist.
     """
-    return korc.vanished(child) and recorded(child) is not StateBeforeLockout.GONE
+    return korc.is_deleted_in_keystone(child) and state_before_lockout(child) is not StateBeforeLockout.GONE
 
 
-def without_helpers(progress: LockoutProgress, children: Manifests, seen: Observed) -> LockoutProgress:
+def with_probe_cleanup(progress: LockoutProgress, children: Manifests, seen: Observed) -> LockoutProgress:
     """Adds writes to `progress` that delete this module's probes. It adds none while the lockout waits for K-ORC."""
     if progress.linger:
         return progress
@@ -152,16 +154,16 @@ def _retry_creation(child: Child, children: Manifests, lockout: Lockout, seen: O
 
     Only the response may have been lost, so the lockout must not assume that the resource is missing.
     """
-    if not korc.transport_latched(child):
+    if not korc.stopped_on_transient_error(child):
         return ()
-    if child.kind in adoption.BY_NAME and not adoption.finds_only_own(child):
+    if child.kind in adoption.BY_NAME and not adoption.can_adopt_only_own(child):
         # Do not retry, because K-ORC could adopt someone else's user or project with this name.
         return ()
     if child.kind == KORC_ENDPOINT and not adoption.declares_disabled(child):
         # Disable the Endpoint instead. The spec change makes K-ORC retry, and the endpoint never appears in the
         # catalog.
         return (_disable(child, StateBeforeLockout.ENABLED, lockout.requested.isoformat(), children, None),)
-    return retry_latched(child, seen).writes
+    return retry_terminal_error(child, seen).writes
 
 
 def _read_and_disable(what: str, child: Child, request: str, children: Manifests, seen: Observed) -> LockoutProgress:
@@ -169,7 +171,7 @@ def _read_and_disable(what: str, child: Child, request: str, children: Manifests
     if not lookup.is_importable(child.status.id):
         # K-ORC cannot import this ID, so take the enabled state from the child's own status.
         disable = _disable(child, _state_to_record(child, reported=child), request, children, None)
-        return pending(what, "The resource is about to be disabled.", [disable])
+        return access_pending(what, "The resource is about to be disabled.", [disable])
 
     probe = _read_from_keystone(what, child, children, seen)
     if isinstance(probe, LockoutProgress):
@@ -180,32 +182,36 @@ def _read_and_disable(what: str, child: Child, request: str, children: Manifests
         # After a restore, the resource may already be disabled. Leave the spec unchanged, because a write would make
         # K-ORC undo an administrator's rename.
         was_read = annotate(reference_to(child), _READ_FOR, request)
-        return pending(
+        return access_pending(
             what, "The resource is still disabled.", [was_read, write(WriteOperation.DELETE, reference_to(probe))]
         )
     is_enabled_by_hand = _enabled_state_of(probe) is not StateBeforeLockout.DISABLED and adoption.declares_disabled(
         child
     )
-    if is_enabled_by_hand and not adoption.changed_by_hand(child, probe):
+    if is_enabled_by_hand and not adoption.manual_project_changes(child, probe):
         return _wake_to_disable(what, child, probe, children, seen)
     disable = _disable(child, _state_to_record(child, reported=probe), request, children, probe)
-    return pending(
+    return access_pending(
         what, "The resource is about to be disabled.", [disable, write(WriteOperation.DELETE, reference_to(probe))]
     )
 
 
 def _is_stopped_while_disabled(child: Child) -> bool:
-    return korc.transport_latched(child) and adoption.declares_disabled(child) and recorded(child) is not None
+    return (
+        korc.stopped_on_transient_error(child)
+        and adoption.declares_disabled(child)
+        and state_before_lockout(child) is not None
+    )
 
 
 def _enable(what: str, child: Child, children: Manifests, seen: Observed) -> LockoutProgress:
     def enable(probe: Child | None) -> Write:
         return _patch_enabled(child, children, probe, enabled=True)
 
-    return read_and_write(what, "The resource is about to be enabled.", child, enable, children, seen)
+    return update_if_resource_exists(what, "The resource is about to be enabled.", child, enable, children, seen)
 
 
-def read_and_write(
+def update_if_resource_exists(
     what: str, message: str, child: Child, change: Callable[[Child | None], Write], children: Manifests, seen: Observed
 ) -> LockoutProgress:
     """Changes the child's spec once an import has found its resource. Records that the resource is gone otherwise.
@@ -215,11 +221,11 @@ def read_and_write(
     change  returns the write. It receives the import, or None if K-ORC cannot import the resource by its id
     """
     if not lookup.is_importable(child.status.id):
-        return pending(what, message, [change(None)])
+        return access_pending(what, message, [change(None)])
     probe = _read_from_keystone(what, child, children, seen)
     if isinstance(probe, LockoutProgress):
         return probe
-    return pending(what, message, [change(probe), write(WriteOperation.DELETE, reference_to(probe))])
+    return access_pending(what, message, [change(probe), write(WriteOperation.DELETE, reference_to(probe))])
 
 
 def wait_for_korc(what: str, message: str, child: Child, children: Manifests, seen: Observed) -> LockoutProgress:
@@ -228,10 +234,10 @@ def wait_for_korc(what: str, message: str, child: Child, children: Manifests, se
     For example, the Secret with the ControlPlane's credential may have been renamed. The order is locked out, so it
     does not update its children.
     """
-    writes = switch_login(child, children.plane.managed_cred_ref)
+    writes = switch_credentials_ref(child, children.plane.managed_cred_ref)
     if not writes:
         writes = decide_child(reference_to(child), children.marks, seen).writes
-    return pending(what, f"{message} ({korc.quoted(child)}).", writes)
+    return access_pending(what, f"{message} ({korc.quote_latest_message(child)}).", writes)
 
 
 def _read_from_keystone(what: str, child: Child, children: Manifests, seen: Observed) -> Child | LockoutProgress:
@@ -239,23 +245,25 @@ def _read_from_keystone(what: str, child: Child, children: Manifests, seen: Obse
     wanted = _lookup_of(child, children, seen)
     match look_up(wanted, seen):
         case LookupPending(message, writes):
-            return pending(what, message, writes)
+            return access_pending(what, message, writes)
         case ResourceGone(proof):
             return _record_gone(what, child, wanted, proof)
         case ResourceFound(probe):
             pass
     if not korc.up_to_date(probe) and korc.age(probe, seen.now) < korc.RESPONSE_TIME:
         # Wait for the full status, because K-ORC reports the ID before the other fields.
-        return pending(what, "K-ORC is reading the resource from Keystone.")
+        return access_pending(what, "K-ORC is reading the resource from Keystone.")
     if child.kind == KORC_PROJECT and _enabled_state_of(probe) is StateBeforeLockout.UNKNOWN:
-        return pending(
-            what, f"K-ORC has not reported the project's tags, which an update would erase ({korc.quoted(probe)})."
+        return access_pending(
+            what,
+            f"K-ORC has not reported the project's tags, which an update would erase"
+            f" ({korc.quote_latest_message(probe)}).",
         )
     return probe
 
 
 def _state_to_record(child: Child, reported: Child) -> StateBeforeLockout:
-    first_record = recorded(child)
+    first_record = state_before_lockout(child)
     if first_record is not None and adoption.declares_disabled(child):
         # Keep the original state, because a repeated `revoke` would otherwise record the lockout's own change.
         return first_record
@@ -271,9 +279,9 @@ def _record_gone(what: str, child: Child, wanted: Lookup, proof: Child) -> Locko
         # Repeat the lookup once before recording the resource as gone, because nothing showed that Keystone was up
         # before the first probe.
         again = [write(WriteOperation.DELETE, body) for body in (*wanted.probes, reference_to(proof))]
-        return pending(what, wanted.message, [*again, annotate(reference_to(child), MISSED, "true")])
+        return access_pending(what, wanted.message, [*again, annotate(reference_to(child), MISSED, "true")])
     record = annotate(reference_to(child), BEFORE, f"{StateBeforeLockout.GONE} {child.status.id}")
-    return pending(what, "The resource no longer exists in Keystone.", [record])
+    return access_pending(what, "The resource no longer exists in Keystone.", [record])
 
 
 def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests, seen: Observed) -> LockoutProgress:
@@ -281,10 +289,10 @@ def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests,
 
     A write of the same spec would not wake K-ORC, so the child is unlatched instead.
     """
-    if not korc.idle(child):
+    if not korc.is_idle(child):
         return wait_for_korc(what, "Waiting for K-ORC to disable the resource", child, children, seen)
-    writes = [unlatch(child, seen.now), write(WriteOperation.DELETE, reference_to(probe))]
-    return pending(what, "K-ORC is about to disable the resource.", writes)
+    writes = [force_korc_retry(child, seen.now), write(WriteOperation.DELETE, reference_to(probe))]
+    return access_pending(what, "K-ORC is about to disable the resource.", writes)
 
 
 def _wait_for_report(what: str, child: Child, children: Manifests, seen: Observed, *, enabled: bool) -> LockoutProgress:
@@ -293,14 +301,16 @@ def _wait_for_report(what: str, child: Child, children: Manifests, seen: Observe
     The result is impossible if Keystone has permanently rejected the change.
     """
     # Check only `enabled`, because an unrelated update may be stuck, such as a password whose Secret is lost.
-    if korc.is_reported(child) and child.status.resource.get("enabled") is enabled:
-        return done(what)
-    if korc.vanished(child):
+    if korc.has_current_status(child) and child.status.resource.get("enabled") is enabled:
+        return access_done(what)
+    if korc.is_deleted_in_keystone(child):
         return _verify_404(what, child, children, seen)
     state = decide_child(reference_to(child), children.marks, seen)
     verb = "enable" if enabled else "disable"
     if state.phase is Phase.FAILED and not korc.may_recover(child):
-        return impossible(what, f"Keystone rejected the request to {verb} the resource ({korc.quoted(child)}).")
+        return access_unchangeable(
+            what, f"Keystone rejected the request to {verb} the resource ({korc.quote_latest_message(child)})."
+        )
     return wait_for_korc(what, f"Waiting for K-ORC to {verb} the resource", child, children, seen)
 
 
@@ -312,10 +322,10 @@ def _verify_404(what: str, child: Child, children: Manifests, seen: Observed) ->
     probe = _read_from_keystone(what, child, children, seen)
     if isinstance(probe, LockoutProgress):
         return probe
-    wake_up = unlatch(child, seen.now)
-    if change := adoption.changed_by_hand(child, probe):
+    wake_up = force_korc_retry(child, seen.now)
+    if change := adoption.manual_project_changes(child, probe):
         wake_up = patch(reference_to(child), {"spec": {"resource": change}})
-    return pending(
+    return access_pending(
         what,
         "K-ORC is reading the resource from Keystone again.",
         [wake_up, write(WriteOperation.DELETE, reference_to(probe))],
@@ -341,7 +351,7 @@ def _patch_enabled(
 
     It also sets the ControlPlane's current `cloudCredentialsRef`, because a frozen order does not keep that up to date.
     """
-    by_hand = adoption.changed_by_hand(child, probe) if probe else {}
+    by_hand = adoption.manual_project_changes(child, probe) if probe else {}
     change = {
         "metadata": {"annotations": {**(annotations or {}), MISSED: None}},
         "spec": {"cloudCredentialsRef": children.plane.managed_cred_ref, "resource": {**by_hand, "enabled": enabled}},
@@ -353,8 +363,8 @@ def _patch_enabled(
 def _lookup_of(child: Child, children: Manifests, seen: Observed) -> Lookup:
     plane = children.plane
     stem = child.metadata.name + _HELPER
-    probe = lookup.helper(child.kind, stem + lookup.PROBE, child.metadata.namespace, children.marks)
-    probe = lookup.importing(probe, plane.cred_ref, {"id": child.status.id})
+    probe = lookup.temporary_child(child.kind, stem + lookup.PROBE, child.metadata.namespace, children.marks)
+    probe = lookup.with_import_spec(probe, plane.cred_ref, {"id": child.status.id})
     proof = lookup.proof_for(stem + lookup.PROOF_AFTER, child.kind, children.marks, plane, plane.cred_ref)
     message = "Keystone has not responded yet"
     if seen.of(proof) is not None:

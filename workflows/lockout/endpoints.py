@@ -6,7 +6,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
-from workflows.children.progress import LockoutProgress, together
+from workflows.children.progress import LockoutProgress, merge_progress
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
 from workflows.lockout import disabling
@@ -25,12 +25,12 @@ def decide_endpoints(children: Manifests, lockout: Lockout, seen: Observed) -> L
             parts.append(disabling.decide_disabled(what, endpoint, children, lockout, seen))
         elif not endpoint.deleting:
             parts.append(disabling.decide_enabled(what, endpoint, children, seen))
-    return disabling.without_helpers(together(parts), children, seen)
+    return disabling.with_probe_cleanup(merge_progress(parts), children, seen)
 
 
 def _has_resource(endpoint: Child) -> bool:
     """True for a managed child whose endpoint exists, or may still be made."""
-    if adoption.is_kept(endpoint):
+    if adoption.keeps_resource_on_delete(endpoint):
         # Skip imports and detached Endpoints, because they do not manage a Keystone endpoint.
         return False
     return bool(endpoint.status.id) or korc.may_recover(endpoint)

@@ -7,8 +7,14 @@ writes nothing, because the order creates them again like any lost child.
 from __future__ import annotations
 
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
-from workflows.children.manifests import Manifests, revoking_all
-from workflows.children.progress import LockoutProgress, done, nothing_to_do, of_removal, pending
+from workflows.children.manifests import Manifests, revoke_all_generations
+from workflows.children.progress import (
+    LockoutProgress,
+    access_done,
+    access_pending,
+    nothing_to_do,
+    progress_from_removal,
+)
 from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone import korc
@@ -34,9 +40,9 @@ _RESTRICTED = (
 def decide_roles(children: Manifests, seen: Observed, first: RemovalDecision | None = None) -> LockoutProgress:
     """Deletes the order's role assignments on projects. `first` is a stage that has to be complete before."""
     if first is not None and first.left:
-        return of_removal(_describe_roles(seen), first)
+        return progress_from_removal(_describe_roles(seen), first)
     if _user_has_unconfirmed_404(seen):
-        return pending(_describe_roles(seen), _IN_DOUBT)
+        return access_pending(_describe_roles(seen), _IN_DOUBT)
 
     # Keep roles on domains and on the system, because the order could not grant them again. Disabling the user blocks
     # that access anyway.
@@ -51,7 +57,7 @@ def decide_roles(children: Manifests, seen: Observed, first: RemovalDecision | N
     if not _role_names(seen) and not removing.left:
         # The order has no roles, so add no entry to the report.
         return LockoutProgress(writes=removing.writes)
-    return of_removal(_describe_roles(seen), removing)
+    return progress_from_removal(_describe_roles(seen), removing)
 
 
 def _user_has_unconfirmed_404(seen: Observed) -> bool:
@@ -60,8 +66,8 @@ def _user_has_unconfirmed_404(seen: Observed) -> bool:
     The report may be a gateway's 404 to the write that disables the user. Role assignments and credentials are not
     revoked meanwhile, because a revocation takes a missing user for proof that the access is gone.
     """
-    users = (user for user in seen.of_kind(KORC_USER) if not adoption.is_kept(user))
-    return any(map(disabling.is_in_doubt, users))
+    users = (user for user in seen.of_kind(KORC_USER) if not adoption.keeps_resource_on_delete(user))
+    return any(map(disabling.has_unconfirmed_404, users))
 
 
 def _describe_roles(seen: Observed) -> str:
@@ -78,14 +84,14 @@ def _role_names(seen: Observed) -> list[str]:
     return sorted(filter_["name"] for filter_ in filters if "name" in filter_)
 
 
-def decide_request(children: Manifests, seen: Observed) -> LockoutProgress:
+def mark_credentials_revoked(children: Manifests, seen: Observed) -> LockoutProgress:
     """Marks all existing application credentials as revoked, on K-ORC's Secret, and requests the next generation.
 
     The lockout does this before it deletes them, so that the order does not report them as lost.
     """
     login = children.own(SECRET, users_login.LOGIN, seen)
     return LockoutProgress(
-        writes=revoking_all(login, children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen))
+        writes=revoke_all_generations(login, children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen))
     )
 
 
@@ -96,12 +102,12 @@ def decide_credentials(children: Manifests, seen: Observed) -> LockoutProgress:
     if login is None and not credentials and not revocation.revocations(children.marks, seen):
         return nothing_to_do()
     if _user_has_unconfirmed_404(seen):
-        return pending(_CREDENTIALS, _IN_DOUBT)
+        return access_pending(_CREDENTIALS, _IN_DOUBT)
 
     removing = decide_revocations(children, None, None, seen)
-    if credentials and all(map(users_login.admin_refused, credentials.values())):
-        return done(_CREDENTIALS, _RESTRICTED)
-    return of_removal(_CREDENTIALS, removing)
+    if credentials and all(map(users_login.was_admin_denied, credentials.values())):
+        return access_done(_CREDENTIALS, _RESTRICTED)
+    return progress_from_removal(_CREDENTIALS, removing)
 
 
 def decide_secrets(children: Manifests, seen: Observed) -> RemovalDecision:

@@ -12,7 +12,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
-from workflows.children.progress import LockoutProgress, impossible, nothing_to_do
+from workflows.children.progress import LockoutProgress, access_unchangeable, nothing_to_do
 from workflows.keystone import korc
 from workflows.keystone.child import has_no_login
 from workflows.keystone.provision import adoption
@@ -27,32 +27,38 @@ SUFFIX = "project"
 
 def decide_project(children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
     """Disables the project that the order has created, or enables it again for an undo."""
-    return disabling.without_helpers(_decide(children, lockout, seen), children, seen)
+    return disabling.with_probe_cleanup(_decide(children, lockout, seen), children, seen)
 
 
 def _decide(children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
     project = children.own(KORC_PROJECT, SUFFIX, seen)
-    if project is None or not is_made(project):
+    if project is None or not is_created_by_order(project):
         return nothing_to_do()
     what = title(adoption.name_of(project))
 
     if lockout.undo:
         # Check the lockout's list too, so that the project stays in the report after it is enabled and its annotation
         # is removed.
-        is_recorded = disabling.recorded(project) is not None or project.status.id in lockout.disabled_projects
+        is_recorded = (
+            disabling.state_before_lockout(project) is not None or project.status.id in lockout.disabled_projects
+        )
         if project.deleting or not (is_recorded or adoption.declares_disabled(project)):
             return nothing_to_do()
         return _with_id(disabling.decide_enabled(what, project, children, seen), project)
 
     if keystone_name_key(adoption.name_of(project)) == keystone_name_key(children.plane.admin_project):
-        return impossible(
+        return access_unchangeable(
             what, "This is the ControlPlane's admin project, so disabling it would lock out the ControlPlane."
         )
     progress = disabling.decide_disabled(what, project, children, lockout, seen)
-    return _with_id(progress, project) if disabling.recorded(project) is StateBeforeLockout.ENABLED else progress
+    return (
+        _with_id(progress, project)
+        if disabling.state_before_lockout(project) is StateBeforeLockout.ENABLED
+        else progress
+    )
 
 
-def is_made(project: Child) -> bool:
+def is_created_by_order(project: Child) -> bool:
     """True if the child manages a project that its order has created, or that K-ORC may still create."""
     if not adoption.is_managed(project):
         return False

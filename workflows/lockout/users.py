@@ -11,7 +11,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_USER, SECRET
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
-from workflows.children.progress import LockoutProgress, impossible, nothing_to_do, pending
+from workflows.children.progress import LockoutProgress, access_pending, access_unchangeable, nothing_to_do
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
 from workflows.lockout import disabling
@@ -34,13 +34,13 @@ def decide_user(children: Manifests, lockout: Lockout, seen: Observed) -> Lockou
         progress = _undo(user, children, lockout, seen)
     else:
         progress = _lock_out(user, children, lockout, seen)
-    return disabling.without_helpers(progress, children, seen)
+    return disabling.with_probe_cleanup(progress, children, seen)
 
 
 def _lock_out(user: Child, children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
     what = f"user {adoption.name_of(user)}"
     if _is_admin(user, children, seen):
-        return impossible(
+        return access_unchangeable(
             what, "This is the ControlPlane's admin user, so disabling it would lock out the ControlPlane."
         )
     return disabling.decide_disabled(what, user, children, lockout, seen)
@@ -51,7 +51,10 @@ def _undo(user: Child, children: Manifests, lockout: Lockout, seen: Observed) ->
         return nothing_to_do()
     what = f"user {adoption.name_of(user)}"
     # Only a user that the lockout has disabled, and that still exists, needs a new password.
-    was_locked_out = disabling.recorded(user) not in (None, StateBeforeLockout.GONE) and not korc.vanished(user)
+    was_locked_out = disabling.state_before_lockout(user) not in (
+        None,
+        StateBeforeLockout.GONE,
+    ) and not korc.is_deleted_in_keystone(user)
     replacing = _replace_password(what, user, children, lockout, seen) if was_locked_out else None
     return replacing or disabling.decide_enabled(what, user, children, seen)
 
@@ -61,9 +64,9 @@ def _gives_access(user: Child, seen: Observed) -> bool:
 
     That excludes a foreign or detached user, one that still has its interim name, and one that K-ORC cannot create.
     """
-    if adoption.is_kept(user) or adoption.has_adopted_foreign(user, seen.ids):
+    if adoption.keeps_resource_on_delete(user) or adoption.has_adopted_foreign(user, seen.ids):
         return False
-    if adoption.is_interim(user):
+    if adoption.declares_temporary_name(user):
         return False
     # Count a User without an ID too, as long as K-ORC may still create it in Keystone.
     return bool(user.status.id) or korc.may_recover(user)
@@ -97,7 +100,7 @@ def _replace_password(
         # Use a generation above all existing Secrets, because the tenant may know any of their passwords.
         number = max(current, *secrets, 0) + 1
         secret = children.child(SECRET, f"{passwords.STEM}{number}", {_MADE_BY: request})
-        return pending(what, message, [write(WriteOperation.CREATE, secret)])
+        return access_pending(what, message, [write(WriteOperation.CREATE, secret)])
 
     number = max(made_by_undo)
     if not passwords.applied_password(user):
@@ -112,9 +115,9 @@ def _replace_password(
             "spec": {"resource": {"passwordRef": children.name(f"{passwords.STEM}{number}")}},
         }
         replacing = patch(reference_to(user), change)
-        return disabling.read_and_write(what, message, user, lambda _probe: replacing, children, seen)
+        return disabling.update_if_resource_exists(what, message, user, lambda _probe: replacing, children, seen)
     if not passwords.is_applied(children, user, current):
         return disabling.wait_for_korc(what, "Keystone does not have the user's new password yet", user, children, seen)
-    if superseded := passwords.superseded(children, current, seen):
-        return pending(what, message, superseded)
+    if superseded := passwords.delete_other_generations(children, current, seen):
+        return access_pending(what, message, superseded)
     return None

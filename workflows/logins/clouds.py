@@ -61,42 +61,42 @@ def password_login(
         "user_domain_name": domain,
         "project_domain_name": None if project is None else project_domain or domain,
     }
-    return login(cloud, {key: value for key, value in auth.items() if value is not None})
+    return secret_values(cloud, {key: value for key, value in auth.items() if value is not None})
 
 
 def credential_login(cloud: Cloud, id_: str, secret: str) -> dict[str, str]:
     """Returns the Secret's values for a login with an application credential."""
-    return login(cloud, {CREDENTIAL_ID: id_, CREDENTIAL_SECRET: secret})
+    return secret_values(cloud, {CREDENTIAL_ID: id_, CREDENTIAL_SECRET: secret})
 
 
-def login_by_id(cloud: Cloud, user_id: str, password: str, project_id: str) -> str:
+def clouds_yaml_with_ids(cloud: Cloud, user_id: str, password: str, project_id: str) -> str:
     """Returns a `clouds.yaml` that names user and project by their ids.
 
     Unlike one with names, it still works after a rename, and its text changes when user or project is made again.
     """
-    return login(cloud, {"user_id": user_id, "password": password, "project_id": project_id})[DOCUMENT]
+    return secret_values(cloud, {"user_id": user_id, "password": password, "project_id": project_id})[DOCUMENT]
 
 
-def login(cloud: Cloud, auth: Mapping[str, str]) -> dict[str, str]:
+def secret_values(cloud: Cloud, auth: Mapping[str, str]) -> dict[str, str]:
     """Returns a Secret's values: `auth_url`, `region_name`, each field of `auth`, and a `clouds.yaml` with them."""
     auth = {"auth_url": cloud.auth_url, **auth}
     interface = cloud.interface
     if interface not in ("public", "internal", "admin"):
         # Quote an unexpected value, because a ControlPlane that bypassed validation can contain any text.
-        interface = quoted(interface)
+        interface = quote_yaml(interface)
 
-    lines = ["clouds:", f"  {quoted(cloud.name)}:", "    auth:"]
-    lines += [f"      {key}: {quoted(value)}" for key, value in auth.items()]
+    lines = ["clouds:", f"  {quote_yaml(cloud.name)}:", "    auth:"]
+    lines += [f"      {key}: {quote_yaml(value)}" for key, value in auth.items()]
     if CREDENTIAL_ID in auth:
         lines.append("    auth_type: v3applicationcredential")
-    lines.append(f"    region_name: {quoted(cloud.region)}")
+    lines.append(f"    region_name: {quote_yaml(cloud.region)}")
     lines.append(f"    endpoint_type: {interface}")
     lines.append("    identity_api_version: 3")
     if cloud.ca_file:
-        lines.append(f"    cacert: {quoted(cloud.ca_file)}")
+        lines.append(f"    cacert: {quote_yaml(cloud.ca_file)}")
     return {**auth, "region_name": cloud.region, DOCUMENT: "\n".join(lines) + "\n"}
 
 
-def quoted(text: str) -> str:
+def quote_yaml(text: str) -> str:
     """Quotes the text as a YAML string. That is JSON, with the additional escapes that YAML requires."""
     return _UNPRINTABLE.sub(lambda match: f"\\u{ord(match[0]):04x}", json.dumps(text, ensure_ascii=False))

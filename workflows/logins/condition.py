@@ -18,7 +18,7 @@ from workflows.keystone.teardown.revocation import recorded_start, revocations
 from workflows.logins.generations import Generations
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Observed
-from workflows.reconcile.times import nearest, rfc3339
+from workflows.reconcile.times import earliest_future_time, rfc3339
 from workflows.reconcile.verdict import WAIT_SECONDS, Verdict
 
 
@@ -30,7 +30,7 @@ class ConditionReasons:
     reasons: Mapping[Phase, str]
 
 
-def blocker(generations: Generations, state: ChildState, removing: RemovalDecision) -> ChildState | None:
+def blocking_state(generations: Generations, state: ChildState, removing: RemovalDecision) -> ChildState | None:
     """Returns the state to report if the credentials' condition is False, or None if it is True.
 
     `state` is that of the wanted generation. While the live generation works, a successor that is merely waiting leaves
@@ -45,7 +45,7 @@ def blocker(generations: Generations, state: ChildState, removing: RemovalDecisi
     if removing.left and revocation_is_overdue(generations):
         message = (
             f"The current credential (generation {live}) works, but a previous credential has not been revoked."
-            f" {pending(generations, removing)}"
+            f" {describe_pending_work(generations, removing)}"
         )
         return ChildState(phase=Phase.FAILED, message=message)
 
@@ -54,7 +54,7 @@ def blocker(generations: Generations, state: ChildState, removing: RemovalDecisi
         return None
     expires_at = generations.status.expires_at
     expiry = f"until {rfc3339(expires_at)}" if expires_at else "in the meantime"
-    cause = state.message or pending(generations, removing)
+    cause = state.message or describe_pending_work(generations, removing)
     message = (
         f"The rotation has not succeeded after several minutes. The current credential (generation {live}) works"
         f" {expiry}. {cause}"
@@ -62,7 +62,7 @@ def blocker(generations: Generations, state: ChildState, removing: RemovalDecisi
     return ChildState(phase=Phase.FAILED, message=message.strip())
 
 
-def working(generations: Generations, reporting: ConditionReasons, message: str, waits_for: str) -> Decision:
+def ready_decision(generations: Generations, reporting: ConditionReasons, message: str, waits_for: str) -> Decision:
     """Returns the True condition. If `waits_for` describes unfinished work, the order is checked again soon."""
     delete_at = generations.status.previous_delete_at
     if generations.in_grace and delete_at:
@@ -84,12 +84,12 @@ def working(generations: Generations, reporting: ConditionReasons, message: str,
         reason=reporting.reasons[Phase.READY],
         message=f"{message} {waits_for}".strip(),
         requeue_after=WAIT_SECONDS if waits_for else None,
-        until=nearest(generations.seen.now, *dates),
+        until=earliest_future_time(generations.seen.now, *dates),
     )
     return Decision(verdict=verdict, linger=korc_is_busy(generations.seen))
 
 
-def summary(generations: Generations, login_state: ChildState) -> str:
+def ready_message(generations: Generations, login_state: ChildState) -> str:
     """Returns the message of the True condition. It names the live generation, and any obstacle to the next one."""
     series = generations.terms
     sentences = [
@@ -117,7 +117,7 @@ def leftovers_remark(generations: Generations, leftovers: str | None) -> str:
     )
 
 
-def pending(generations: Generations, removing: RemovalDecision) -> str:
+def describe_pending_work(generations: Generations, removing: RemovalDecision) -> str:
     """Describes an unfinished removal, delivery or rotation. Empty if there is none."""
     if removing.left:
         return f"The order is waiting for {removing.left[0].removesuffix('.')}."
@@ -135,7 +135,7 @@ def korc_is_busy(seen: Observed) -> bool:
     """True if K-ORC is at work on any child."""
     # Filter out Secrets, which have no spec.
     korc_children = (child for child in seen.children.values() if child.spec)
-    return any(not korc.idle(child) for child in korc_children)
+    return any(not korc.is_idle(child) for child in korc_children)
 
 
 def revoking_since(generations: Generations) -> datetime | None:

@@ -19,19 +19,19 @@ from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.children.state import ChildState, Phase
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone import korc
-from workflows.keystone.child import blocked, decide_child, switch_login
+from workflows.keystone.child import blocked_decision, decide_child, switch_credentials_ref
 from workflows.keystone.declared import CREDENTIALS, PROJECTS, SECRETS, USERS
 from workflows.keystone.teardown.revocation import revocations
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.logins import condition, legacy, restriction_imports
 from workflows.logins.condition import ConditionReasons
-from workflows.logins.generations import CredentialTerms, GenerationOrigin, Generations, failed
-from workflows.logins.login import Login, decide_login, is_probed, withdraw
+from workflows.logins.generations import CredentialTerms, GenerationOrigin, Generations, has_failed_permanently
+from workflows.logins.login import Login, decide_login, needs_disabled_check, withdraw_user_password
 from workflows.logins.rejected_password import forget_retries
 from workflows.reconcile.decision import Decision, Write, WriteOperation, write
 from workflows.reconcile.observed import Observed, reference_to
 from workflows.reconcile.ownership import describe_foreign_child
-from workflows.reconcile.times import nearest
+from workflows.reconcile.times import earliest_future_time
 from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
 
 CHILDREN = (CREDENTIALS, PROJECTS, USERS, SECRETS)
@@ -57,7 +57,7 @@ def decide_credentials(
     reporting  the type and the reasons of the condition
     """
     generations = Generations(series, status, seen).recovered()
-    if restriction_imports.was_dropped(generations):
+    if restriction_imports.was_restriction_pruned(generations):
         verdict = not_ready(
             reporting.type, reporting.reasons[Phase.FAILED], restriction_imports.DROPPED, REFRESH_SECONDS
         )
@@ -66,12 +66,12 @@ def decide_credentials(
     if series.creation_blocker and not generations.live:
         # The order has no credential and must not get one. Take the user's password away from K-ORC, so that it cannot
         # finish creating a pending credential.
-        writes = withdraw(series.children, seen)
+        writes = withdraw_user_password(series.children, seen)
         return Decision(verdict=series.creation_blocker, writes=writes, fields=_status_fields(generations))
     login_state = _decide_login(generations, login)
     if login_state.phase is Phase.REFUSED:
         # Stop, because the order does not own the Secret that K-ORC would authenticate with.
-        decision = blocked(reporting.type, series.children.plane, login_state, reporting.reasons)
+        decision = blocked_decision(reporting.type, series.children.plane, login_state, reporting.reasons)
         return replace(decision, fields=_status_fields(generations))
 
     wanted = generations.wanted
@@ -81,7 +81,7 @@ def decide_credentials(
     else:
         state = _decide_successor(generations, wanted, login_state)
         if state.ready and generations.successor_is_trial:
-            state = restriction_imports.pass_trial(generations)
+            state = restriction_imports.record_successful_trial(generations)
         elif state.ready:
             # The new credential works, so make it live and start the grace period of the old one.
             generations = generations.switched(wanted, seen.now)
@@ -94,13 +94,13 @@ def decide_credentials(
 
     decision = _condition(generations, wanted, state, login_state, removing, reporting)
     if refusal := login.refusal(seen):
-        until = nearest(seen.now, decision.verdict.until, refusal.next_try)
+        until = earliest_future_time(seen.now, decision.verdict.until, refusal.next_try)
         decision = replace(decision, verdict=decision.verdict.model_copy(update={"until": until}))
     # After a failed authentication, K-ORC checks whether the user or the project is disabled. That takes only seconds,
     # so the step waits (`linger`) and reports the cause right away.
     awaits_cause = login_state.phase is Phase.FAILED and condition.korc_is_busy(seen)
-    unused = restriction_imports.decide_unused(generations, wanted)
-    records = (*legacy.record_roles(generations), *restriction_imports.record(generations))
+    unused = restriction_imports.remove_unused_imports(generations, wanted)
+    records = (*legacy.record_roles(generations), *restriction_imports.update_annotations(generations))
     writes = (*login_state.writes, *state.writes, *removing.writes, *unused.writes, *records)
     return replace(decision, writes=writes, fields=_status_fields(generations), linger=decision.linger or awaits_cause)
 
@@ -119,10 +119,14 @@ def _condition(
         # Set the condition to False only when the blocker prevents a rotation. Until then, the live credential works,
         # and the blocker is only mentioned in the message.
         return Decision(verdict=series.creation_blocker)
-    if blocker := condition.blocker(generations, state, removing) or restriction_imports.check_paths(generations):
-        return blocked(reporting.type, series.children.plane, blocker, reporting.reasons)
-    unfinished = state.message or condition.pending(generations, removing)
-    return condition.working(generations, reporting, condition.summary(generations, login_state), unfinished)
+    if blocker := condition.blocking_state(generations, state, removing) or restriction_imports.check_paths(
+        generations
+    ):
+        return blocked_decision(reporting.type, series.children.plane, blocker, reporting.reasons)
+    unfinished = state.message or condition.describe_pending_work(generations, removing)
+    return condition.ready_decision(
+        generations, reporting, condition.ready_message(generations, login_state), unfinished
+    )
 
 
 def decide_retirement(
@@ -134,15 +138,15 @@ def decide_retirement(
         # Start the grace period of the live credential without creating a replacement.
         generations = generations.switched(0, seen.now)
     removing = _decide_removal(generations, 0)
-    pending = condition.pending(generations, removing)
+    pending = condition.describe_pending_work(generations, removing)
     if removing.left and condition.revocation_is_overdue(generations):
         overdue = ChildState(
             phase=Phase.FAILED,
             message=f"An application credential that the order no longer requests has not been revoked. {pending}",
         )
-        decision = blocked(reporting.type, series.children.plane, overdue, reporting.reasons)
+        decision = blocked_decision(reporting.type, series.children.plane, overdue, reporting.reasons)
     else:
-        decision = condition.working(
+        decision = condition.ready_decision(
             generations,
             reporting,
             "The application credential will be revoked because the order no longer requests one.",
@@ -173,7 +177,7 @@ def decide_revocations(
     if login is None or children.own(SECRET, LOGIN, seen) is None:
         # The ControlPlane's admin must revoke the credentials. Take the user's password away from K-ORC, so that it
         # does not try that first.
-        login_state = ChildState(phase=Phase.WAITING, writes=withdraw(children, seen, revoking=True))
+        login_state = ChildState(phase=Phase.WAITING, writes=withdraw_user_password(children, seen, revoking=True))
     else:
         login_state = decide_login(login, seen, needed_since=deleted, revoking=True)
     if login_state.phase is Phase.FAILED:
@@ -187,7 +191,7 @@ def decide_revocations(
     to_admin: list[Write] = []
     for child in children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen).values():
         if not child.deleting:
-            to_admin += switch_login(child, children.plane.managed_cred_ref)
+            to_admin += switch_credentials_ref(child, children.plane.managed_cred_ref)
     return replace(removing, writes=tuple(to_admin)) if to_admin else removing
 
 
@@ -198,7 +202,7 @@ def _decide_login(generations: Generations, login: Login) -> ChildState:
     if series.creation_blocker and wanted != generations.live:
         # A rotation is due but not allowed. Take the user's password away from K-ORC, so that it cannot finish creating
         # a pending credential.
-        return ChildState(phase=Phase.WAITING, writes=withdraw(series.children, generations.seen))
+        return ChildState(phase=Phase.WAITING, writes=withdraw_user_password(series.children, generations.seen))
     revoking = bool(_decide_removal(generations, wanted).left)
     needed_since = generations.wanted_since or condition.revoking_since(generations)
     return decide_login(login, generations.seen, needed_since=needed_since, revoking=revoking)
@@ -266,7 +270,7 @@ def _existing_successor(generations: Generations, number: int, login_state: Chil
         return ChildState(
             phase=Phase.WAITING, message=f"The new credential (generation {number}) is unusable and will be recreated."
         )
-    if refused := restriction_imports.refusal(generations, number):
+    if refused := restriction_imports.check_missing_role(generations, number):
         return refused
     state = _reported_state(generations, number, login_state)
     unchecked = generations.with_origin(GenerationOrigin.UNCHECKED)
@@ -289,7 +293,7 @@ def _reported_state(generations: Generations, number: int, login_state: ChildSta
     state = decide_child(reference_to(child), generations.terms.children.marks, generations.seen)
     if state.ready and child.status.id:
         return state
-    if failed(child):
+    if has_failed_permanently(child):
         message = (
             f"Credential generation {number} has failed, and will not be retried. Fix the cause, and then rotate to a"
             f" higher generation. {state.message}"
@@ -328,7 +332,7 @@ def _decide_removal(generations: Generations, wanted: int) -> RemovalDecision:
         if suffix.startswith(f"{LOGIN}-"):
             # These imports check whether the user or the project is disabled. Keep them while that may explain a failed
             # authentication.
-            return bool(wanted) and is_probed(children.own(SECRET, LOGIN, generations.seen))
+            return bool(wanted) and needs_disabled_check(children.own(SECRET, LOGIN, generations.seen))
         number = generation_in(suffix)
         if not number:
             # Keep children that are unrelated to application credentials.

@@ -14,7 +14,7 @@ from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 NOT_PUBLISHED = "KeystoneNotPublished"
 
 
-def not_published(plane_key: str, location: str) -> str:
+def describe_unreachable_keystone(plane_key: str, location: str) -> str:
     """Returns the message for a Keystone that the cluster `location` cannot reach."""
     return (
         f"The Keystone of ControlPlane {plane_key} has no address that {location} can reach: set the ControlPlane's"
@@ -28,21 +28,23 @@ def layout(keys: tuple[str, ...], leaf: str, waiting: str) -> SecretLayout:
     return SecretLayout(keys=keys, digest_key=DOCUMENT, path=path, waiting=waiting)
 
 
-def unpublished(plane: ControlPlane, order: OrderRef) -> Verdict | None:
+def check_keystone_reachable(plane: ControlPlane, order: OrderRef) -> Verdict | None:
     """Refuses the delivery if the order's cluster does not reach Keystone."""
     if plane.auth_url_from(order.cluster):
         return None
-    return not_ready(DELIVERY_READY, NOT_PUBLISHED, not_published(plane.key, order.location), REFRESH_SECONDS)
+    return not_ready(
+        DELIVERY_READY, NOT_PUBLISHED, describe_unreachable_keystone(plane.key, order.location), REFRESH_SECONDS
+    )
 
 
-def unreadable(values: Mapping[str, str]) -> Verdict | None:
+def check_values_readable(values: Mapping[str, str]) -> Verdict | None:
     """Returns the False condition for a Secret with a key that its clients would misread. None if it has none."""
     if message := describe_unreadable(values):
         return not_ready(DELIVERY_READY, DELIVERY_REFUSED, message, REFRESH_SECONDS)
     return None
 
 
-def no_authority(plane: ControlPlane) -> str:
+def describe_missing_ca(plane: ControlPlane) -> str:
     """Returns the message for a missing Secret with Keystone's CA certificate."""
     field, ref = plane.keystone_bundle
     secret = f"Secret {plane.namespace}/{ref.name}"

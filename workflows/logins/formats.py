@@ -25,7 +25,9 @@ _CONF_CA_FILE = f"/etc/config/{CACERT}"
 _CONF_ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n", "\t": r"\t"})
 
 
-def additional(cloud: Cloud, login: Mapping[str, str], block: LoginSecretSpec | None, authority: str) -> dict[str, str]:
+def additional_secret_values(
+    cloud: Cloud, login: Mapping[str, str], block: LoginSecretSpec | None, authority: str
+) -> dict[str, str]:
     """Returns the values that a Secret gets besides the login: the CA certificate `authority`, and the formats."""
     keys = {CACERT: authority} if authority else {}
     formats = block.formats if block else ()
@@ -51,7 +53,7 @@ def describe_unreadable(values: Mapping[str, str]) -> str:
 
 
 def is_additional_key(key: str) -> bool:
-    """True for a key that `additional` adds to a Secret: the CA certificate, `cloud.conf` or an `OS_*` variable."""
+    """True for a key that `additional_secret_values` adds: the CA certificate, `cloud.conf` or an `OS_*` variable."""
     return key == CACERT or is_format_key(key)
 
 

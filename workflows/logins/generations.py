@@ -20,13 +20,13 @@ from typing import Any, Self
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
 from workflows.api.rotation import CredentialStatus, whole_seconds
-from workflows.children.manifests import requested, revoked
+from workflows.children.manifests import read_requested_generation, read_revoked_generation
 from workflows.delivery.overlap import CREDENTIAL, RESTORED, VALUE, OverlappingRotation, RotationTerms
 from workflows.keystone import korc
-from workflows.keystone.manifests import managed
+from workflows.keystone.manifests import managed_manifest
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.logins.clouds import CREDENTIAL_ID
-from workflows.logins.restriction import RESTRICTION, Restriction, RestrictionImports, references
+from workflows.logins.restriction import RESTRICTION, Restriction, RestrictionImports, referenced_imports
 from workflows.reconcile.observed import Observed, fingerprint
 from workflows.reconcile.times import rfc3339
 from workflows.reconcile.verdict import Verdict
@@ -134,7 +134,9 @@ class CredentialTerms(RotationTerms):
         if self.restriction is not None:
             resource |= self.restriction.resource(imports, seen)
             annotations |= self.restriction.annotations
-        body = managed(self.children, KORC_APPLICATION_CREDENTIAL, f"{CREDENTIAL}{number}", resource, annotations)
+        body = managed_manifest(
+            self.children, KORC_APPLICATION_CREDENTIAL, f"{CREDENTIAL}{number}", resource, annotations
+        )
         # Keystone lets users create application credentials only for themselves, so K-ORC authenticates as the user.
         body["spec"]["cloudCredentialsRef"]["secretName"] = self.children.name(LOGIN)
         return body
@@ -199,7 +201,7 @@ class Generations(OverlappingRotation):
         return bool(self.live_roles - self.terms.roles) or self._has_other_scope
 
     def failed(self, number: int) -> bool:
-        return failed(self.credentials[number])
+        return has_failed_permanently(self.credentials[number])
 
     def ended(self, number: int) -> str:
         if self._is_gone(number):
@@ -272,11 +274,11 @@ class Generations(OverlappingRotation):
     @property
     def declared(self) -> int:
         """Returns the generation in the spec, or a higher one that `rotate` has recorded on the login's Secret."""
-        return max(self.terms.declared, requested(self.terms.children.own(SECRET, LOGIN, self.seen)))
+        return max(self.terms.declared, read_requested_generation(self.terms.children.own(SECRET, LOGIN, self.seen)))
 
     @property
     def revoked(self) -> int:
-        return revoked(self.terms.children.own(SECRET, LOGIN, self.seen))
+        return read_revoked_generation(self.terms.children.own(SECRET, LOGIN, self.seen))
 
     @property
     def due(self) -> bool:
@@ -323,7 +325,11 @@ class Generations(OverlappingRotation):
         """True if the credential was deleted in Keystone, lacks its Secret or an import, or is expired or outdated."""
         if number not in self.credentials:
             return False
-        if korc.vanished(self.credentials[number]) or self._has_other_restriction(number) or self._lacks_import(number):
+        if (
+            korc.is_deleted_in_keystone(self.credentials[number])
+            or self._has_other_restriction(number)
+            or self._lacks_import(number)
+        ):
             return True
         is_accepted_trial = number > self.live and self.successor_is_trial and bool(self.id_of(number))
         if is_accepted_trial and not self._still_has_roles(number, ROLES):
@@ -366,7 +372,7 @@ class Generations(OverlappingRotation):
             return GenerationOrigin.RESTORED if was_delivered else GenerationOrigin.RECREATED
 
         child = self.credentials[number]
-        korc_has_looked = korc.idle(child) or bool(korc.http_status(korc.latest_message(child)))
+        korc_has_looked = korc.is_idle(child) or bool(korc.http_status(korc.latest_message(child)))
         if self._lacks_import(number) and _awaits_only_imports(child):
             korc_has_looked = True
         may_work = self.has_secret(number) and not self._is_gone(number) and not self.expired(number)
@@ -401,15 +407,15 @@ class Generations(OverlappingRotation):
         if credential.status.id:
             return False
         children = self.terms.children
-        for kind, name in references(credential):
+        for kind, name in referenced_imports(credential):
             child = children.own(kind, name.removeprefix(children.marks.prefix), self.seen)
-            if child is None or child.deleting or korc.terminal_error(child) or korc.pending_external(child):
+            if child is None or child.deleting or korc.terminal_error(child) or korc.import_found_nothing(child):
                 return True
         return False
 
     def _is_gone(self, number: int) -> bool:
         child = self.credentials.get(number)
-        return child is None or child.deleting or korc.vanished(child) or failed(child)
+        return child is None or child.deleting or korc.is_deleted_in_keystone(child) or has_failed_permanently(child)
 
     def _is_name_taken(self, number: int) -> bool:
         """True if Keystone has refused the generation because an earlier credential of this order has its name."""
@@ -418,7 +424,7 @@ class Generations(OverlappingRotation):
             # A new order has no earlier credentials, so a conflict involves someone else's credential and must be
             # reported.
             return False
-        return korc.conflicts(self.credentials[number])
+        return korc.has_name_conflict(self.credentials[number])
 
     @property
     def live_roles(self) -> frozenset[str]:
@@ -437,6 +443,6 @@ def _awaits_only_imports(credential: Child) -> bool:
     return " User/" not in message and (" Role/" in message or " Service/" in message)
 
 
-def failed(credential: Child) -> bool:
+def has_failed_permanently(credential: Child) -> bool:
     """True if Keystone has refused the credential for good, so that only a higher generation can work."""
-    return not korc.may_recover(credential) and not korc.vanished(credential)
+    return not korc.may_recover(credential) and not korc.is_deleted_in_keystone(credential)

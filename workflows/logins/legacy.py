@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from workflows.logins.clouds import Cloud, quoted
+from workflows.logins.clouds import Cloud, quote_yaml
 from workflows.logins.generations import ROLES, Generations
 from workflows.reconcile.decision import Write, annotate
 from workflows.reconcile.observed import reference_to
@@ -27,7 +27,7 @@ def with_delivered_interface(cloud: Cloud, document: str, secret: str) -> Cloud:
     document  the `clouds.yaml` that was delivered last
     secret    the current password, or the secret of the current application credential
     """
-    is_current = f": {quoted(secret)}\n" in document
+    is_current = f": {quote_yaml(secret)}\n" in document
     if is_current and "\n    endpoint_type: internal\n" in document:
         return replace(cloud, interface="internal")
     return cloud

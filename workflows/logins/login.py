@@ -21,7 +21,7 @@ from workflows.api.kinds import KORC_PROJECT, KORC_USER, SECRET, Kind
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup
-from workflows.keystone.child import unlatch
+from workflows.keystone.child import force_korc_retry
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.logins.clouds import CACERT, DOCUMENT
 from workflows.logins.rejected_password import CAUSE, NO_REFUSAL, REFUSED, REFUSED_AT, RejectedPasswordRetries
@@ -105,7 +105,7 @@ def decide_login(
     wanted = login.content[DOCUMENT]
     senders = _children_using_password(login.children, seen)
 
-    if offered and any(korc.login_refused(child) for child in senders):
+    if offered and any(korc.is_authentication_rejected(child) for child in senders):
         # Remove the rejected password from the Secret immediately, because K-ORC would retry it until Keystone locks
         # the user out.
         return _rejected_state(login, "", seen, _record_refusal(login, offered, seen.now))
@@ -125,7 +125,7 @@ def decide_login(
     return _decide_content(login, live)
 
 
-def withdraw(children: Manifests, seen: Observed, *, revoking: bool = False) -> tuple[Write, ...]:
+def withdraw_user_password(children: Manifests, seen: Observed, *, revoking: bool = False) -> tuple[Write, ...]:
     """Returns the patch that removes `clouds.yaml` from the login's Secret, so that K-ORC stops logging in as the user.
 
     There is no patch unless K-ORC is using the login, or is about to use it to delete a credential (`revoking`).
@@ -138,22 +138,22 @@ def withdraw(children: Manifests, seen: Observed, *, revoking: bool = False) -> 
     return ()
 
 
-def is_refused(secret: Child | None) -> bool:
+def is_password_rejected(secret: Child | None) -> bool:
     """True if Keystone has refused the login, and the Secret has not got another since."""
     return secret is not None and REFUSED in secret.metadata.annotations and DOCUMENT not in secret.data
 
 
 def password_may_be_wrong(secret: Child) -> bool:
     """True if Keystone has refused the login, and neither the user nor the project is known to be disabled."""
-    return is_refused(secret) and secret.metadata.annotations.get(CAUSE) not in _DISABLED
+    return is_password_rejected(secret) and secret.metadata.annotations.get(CAUSE) not in _DISABLED
 
 
-def is_probed(secret: Child | None) -> bool:
+def needs_disabled_check(secret: Child | None) -> bool:
     """True if Keystone has refused the login in this Secret, and a disabled user or project may be the cause.
 
     The imports of the user and of the project, which show that, are kept for as long as this is True.
     """
-    return secret is not None and is_refused(secret) and secret.metadata.annotations.get(CAUSE) != _PASSWORD
+    return secret is not None and is_password_rejected(secret) and secret.metadata.annotations.get(CAUSE) != _PASSWORD
 
 
 def _children_using_password(children: Manifests, seen: Observed) -> list[Child]:
@@ -166,8 +166,8 @@ def _children_using_password(children: Manifests, seen: Observed) -> list[Child]
             continue
         # K-ORC's message mentions the Secret only if K-ORC cannot read a clouds.yaml from it.
         misses_document = secret_name in korc.latest_message(child)
-        is_at_work = not korc.idle(child) and not misses_document
-        if is_at_work or korc.login_refused(child):
+        is_at_work = not korc.is_idle(child) and not misses_document
+        if is_at_work or korc.is_authentication_rejected(child):
             senders.append(child)
     return senders
 
@@ -191,7 +191,7 @@ def _retire_old_password(login: Login, senders: Sequence[Child], seen: Observed,
         writes: tuple[Write, ...] = (_remove_clouds_yaml(login.secret),)
     else:
         # Make K-ORC retry the children that it has given up on, because they keep their old error until then.
-        writes = tuple(unlatch(child, seen.now) for child in senders if korc.idle(child))
+        writes = tuple(force_korc_retry(child, seen.now) for child in senders if korc.is_idle(child))
     return ChildState(
         phase=Phase.WAITING, message="Waiting for K-ORC to stop using the user's previous credential.", writes=writes
     )
@@ -257,8 +257,8 @@ def _import_by_id(login: Login, kind: Kind, id_: str, seen: Observed) -> ChildSt
         # K-ORC cannot import this ID, so assume that the resource is enabled.
         return ChildState(phase=Phase.READY)
     body = children.child(kind, f"{LOGIN}-{kind.kind.lower()}{lookup.PROBE}")
-    probe = lookup.importing(body, children.plane.cred_ref, {"id": id_})
-    state = lookup.prove(probe, "", children.marks, seen)
+    probe = lookup.with_import_spec(body, children.plane.cred_ref, {"id": id_})
+    state = lookup.confirm_resource_exists(probe, "", children.marks, seen)
     if state.ready and state.child is not None and not korc.up_to_date(state.child):
         # Wait for the full status, because the ID alone does not show whether the resource is enabled.
         return ChildState(phase=Phase.WAITING)

@@ -14,8 +14,8 @@ from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_USER, SECRET
-from workflows.children.manifests import Manifests, generation
-from workflows.children.state import ChildState, Phase, applies
+from workflows.children.manifests import Manifests, parse_generation
+from workflows.children.state import ChildState, Phase, has_apply_write
 from workflows.keystone import korc
 from workflows.reconcile.decision import Write, WriteOperation, annotate, write
 from workflows.reconcile.observed import Body, Observed, mention
@@ -60,10 +60,10 @@ def generation_of(user: Child) -> int:
     """Returns the number at the end of the User's `passwordRef`, or 1 if it has none."""
     resource = user.spec.get("resource") or {}
     _, stem, number = (resource.get("passwordRef") or "").rpartition(f"-{STEM}")
-    return max(generation(number), 1) if stem else 1
+    return max(parse_generation(number), 1) if stem else 1
 
 
-def subject_of(user: Child) -> str:
+def password_identifier(user: Child) -> str:
     """Returns `<uid of the User>/<generation>`, which identifies the User's current password.
 
     The check that precedes a rotation (the preflight) is recorded under it, so that it counts for one rotation only.
@@ -97,7 +97,7 @@ def is_unusable(children: Manifests, user: Child, delivered: Body, seen: Observe
     return MAYBE_RECORDED in current.metadata.annotations or _is_from_earlier_order(current, delivered, seen)
 
 
-def any_of_another_order(children: Manifests, seen: Observed) -> bool:
+def has_secret_from_other_order(children: Manifests, seen: Observed) -> bool:
     """True if a password's Secret records another order's uid. The step then has to read the delivered Secret too."""
     return any(_records_another_uid(live, seen) for live in children.generations(SECRET, STEM, seen).values())
 
@@ -108,7 +108,7 @@ def needs_secret(user: ChildState, live_user: Child | None, applied: ChildState)
     At any other time a lost Secret must not be made again, because it would hold a password that Keystone does not
     have.
     """
-    return applies(user) or (live_user is not None and not applied.ready)
+    return has_apply_write(user) or (live_user is not None and not applied.ready)
 
 
 def decide_secret(
@@ -146,7 +146,7 @@ def decide_applied(order: OrderRef, children: Manifests, number: int, user: Chil
     """Returns a state that is ready while Keystone has this generation's password, and it has not expired."""
     if user is None or not is_applied(children, user, number):
         name = children.name(f"{STEM}{number}")
-        detail = f" {korc.quoted(user)}" if user else ""
+        detail = f" {korc.quote_latest_message(user)}" if user else ""
         message = f"The password (generation {number}) has not been applied to the user yet (Secret {name}).{detail}"
         return ChildState(phase=Phase.WAITING, message=message, child=user)
 
@@ -168,7 +168,7 @@ def has_expired(user: Child, now: datetime) -> bool:
     return expiry is not None and expiry <= now
 
 
-def keeps_refusing(children: Manifests, user: Child, seen: Observed) -> bool:
+def is_rotation_rejected(children: Manifests, user: Child, seen: Observed) -> bool:
     """True if Keystone has refused the User's next password for minutes, while the applied one has not expired."""
     number = generation_of(user)
     is_changing = bool(applied_password(user)) and not is_applied(children, user, number)
@@ -192,13 +192,13 @@ def tidy_secrets(
     """
     writes: tuple[Write, ...] = ()
     if applied.ready or seen.of(children.child(KORC_USER, "user")) is None:
-        writes += superseded(children, number, seen)
+        writes += delete_other_generations(children, number, seen)
     if applied.ready and user.ready:
         writes += _record_uid(children, number, delivered, seen)
     return writes
 
 
-def superseded(children: Manifests, number: int, seen: Observed) -> tuple[Write, ...]:
+def delete_other_generations(children: Manifests, number: int, seen: Observed) -> tuple[Write, ...]:
     """Deletes the Secrets of all other generations. Call it once this one is applied, or while there is no User.
 
     This includes later generations, which a former User may have left. Future rotations must not reuse their passwords.

@@ -18,7 +18,7 @@ from typing import Any
 from workflows.api.child import Child
 from workflows.reconcile.decision import Write, patch
 from workflows.reconcile.observed import Observed, reference_to
-from workflows.reconcile.times import parsed, rfc3339
+from workflows.reconcile.times import parse_rfc3339, rfc3339
 
 REFUSED = "c5c3.io/refused-login"
 """Annotation of the Secret: the digest of the credential that Keystone has rejected."""
@@ -94,7 +94,7 @@ class RejectedPasswordRetries:
 
     @property
     def _refused_at(self) -> datetime | None:
-        return parsed(self.secret.metadata.annotations.get(REFUSED_AT, ""))
+        return parse_rfc3339(self.secret.metadata.annotations.get(REFUSED_AT, ""))
 
     @property
     def _digest(self) -> str:

@@ -18,7 +18,7 @@ from workflows.api.kinds import KORC_ROLE, KORC_SERVICE, Kind
 from workflows.api.orders.keystoneapplicationcredential import AccessRule
 from workflows.children.manifests import Manifests
 from workflows.keystone import korc
-from workflows.keystone.manifests import imported
+from workflows.keystone.manifests import import_manifest
 from workflows.reconcile.observed import Body, Observed, fingerprint
 
 RESTRICTION = "c5c3.io/credential-restriction"
@@ -77,14 +77,14 @@ class Restriction:
         services = {
             rule.service: _import_manifest(children, KORC_SERVICE, number, "type", rule.service) for rule in self.rules
         }
-        for kind, name in references(live) if live else ():
+        for kind, name in referenced_imports(live) if live else ():
             suffix = name.removeprefix(children.marks.prefix)
             child = children.own(kind, suffix, seen)
             if child is None or child.deleting or not korc.up_to_date(child):
                 continue
             filter_ = korc.import_filter(child)
             if filter_.get("type") in services:
-                services[filter_["type"]] = imported(children, kind, suffix, filter_)
+                services[filter_["type"]] = import_manifest(children, kind, suffix, filter_)
         return RestrictionImports(roles, services)
 
     def resource(self, imports: RestrictionImports, seen: Observed) -> dict[str, Any]:
@@ -103,7 +103,7 @@ class Restriction:
         return resource
 
 
-def references(credential: Child) -> set[tuple[Kind, str]]:
+def referenced_imports(credential: Child) -> set[tuple[Kind, str]]:
     """Returns the kind and name of each import that the credential refers to."""
     declared = korc.declared_resource(credential)
     roles = {(KORC_ROLE, name) for name in declared.get("roleRefs", ())}
@@ -120,4 +120,4 @@ def lacks_role(credential: Child) -> bool:
 
 def _import_manifest(children: Manifests, kind: Kind, number: int, field: str, value: str) -> Body:
     suffix = f"{IMPORT}{kind.kind.lower()}-v{number}-{fingerprint(value.encode())[:12]}"
-    return imported(children, kind, suffix, {field: value})
+    return import_manifest(children, kind, suffix, {field: value})

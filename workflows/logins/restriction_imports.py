@@ -10,14 +10,14 @@ from dataclasses import replace
 
 from workflows.api.kinds import KORC_ROLE
 from workflows.children.removal import RemovalDecision, decide_removal
-from workflows.children.state import ChildState, Phase, blocking, writes_of
+from workflows.children.state import ChildState, Phase, worst_unready_state, writes_of
 from workflows.keystone import korc
 from workflows.keystone.child import decide_child
 from workflows.keystone.declared import ROLES as ROLE_IMPORTS
 from workflows.keystone.declared import SERVICES
 from workflows.keystone.provision.probing import repeat_if_stale
 from workflows.logins.generations import ROLES, SUFFICIENT_ROLES, Generations
-from workflows.logins.restriction import IMPORT, ORDER_GENERATION, RESTRICTION, lacks_role, references
+from workflows.logins.restriction import IMPORT, ORDER_GENERATION, RESTRICTION, lacks_role, referenced_imports
 from workflows.reconcile.decision import Write, WriteOperation, annotate, patch, write
 from workflows.reconcile.observed import Body, reference_to
 
@@ -30,7 +30,7 @@ DROPPED = (
 )
 
 
-def was_dropped(generations: Generations) -> bool:
+def was_restriction_pruned(generations: Generations) -> bool:
     """True if the order has lost its restriction although its spec was never edited, because a CRD has pruned it."""
     restriction = generations.terms.restriction
     if restriction is None or restriction.text:
@@ -42,7 +42,7 @@ def was_dropped(generations: Generations) -> bool:
 def await_imports(generations: Generations, number: int) -> ChildState | None:
     """Creates the imports of the new generation `number`. Returns None once all have resolved."""
     states = [_decide_import(generations, body) for body in generations.imports(number).all]
-    worst = blocking(states)
+    worst = worst_unready_state(states)
     if worst is None:
         return None
     state = replace(
@@ -65,7 +65,7 @@ def _decide_import(generations: Generations, body: Body) -> ChildState:
     child = state.child
     if child is None or child.deleting or state.ready or state.phase is Phase.REFUSED:
         return state
-    if korc.vanished(child):
+    if korc.is_deleted_in_keystone(child):
         # The role or service was deleted. Recreate the import, because a replacement may exist.
         return replace(state, phase=Phase.WAITING, writes=(write(WriteOperation.DELETE, body),))
 
@@ -74,7 +74,7 @@ def _decide_import(generations: Generations, body: Body) -> ChildState:
         sought, field = f"role {filter_.get('name')!r}", "spec.roles"
     else:
         sought, field = f"service of type {filter_.get('type')!r}", "spec.accessRules"
-    if korc.pending_external(child):
+    if korc.import_found_nothing(child):
         message = f"K-ORC found no {sought} in Keystone. Correct {field}, or ask the platform team to add it."
         if child.kind != KORC_ROLE:
             message += " Use a service type such as compute or identity, not a service name such as nova."
@@ -94,7 +94,7 @@ def _decide_import(generations: Generations, body: Body) -> ChildState:
     return ChildState(phase=Phase.FAILED, message=message, writes=state.writes)
 
 
-def refusal(generations: Generations, number: int) -> ChildState | None:
+def check_missing_role(generations: Generations, number: int) -> ChildState | None:
     """Returns the failed state if the user lacks a role of generation `number`. K-ORC keeps trying by itself."""
     restriction = generations.terms.restriction
     if restriction is None or not lacks_role(generations.credentials[number]):
@@ -134,7 +134,7 @@ def check_paths(generations: Generations) -> ChildState | None:
     return ChildState(phase=Phase.FAILED, message=message)
 
 
-def pass_trial(generations: Generations) -> ChildState:
+def record_successful_trial(generations: Generations) -> ChildState:
     """Records on the live credential that the user's remaining roles suffice. The next decision deletes the trial."""
     live = reference_to(generations.credentials[generations.live])
     return ChildState(phase=Phase.WAITING, writes=(annotate(live, SUFFICIENT_ROLES, generations.terms.role_list),))
@@ -148,7 +148,7 @@ def _with_live_credential_note(generations: Generations, state: ChildState) -> C
     return replace(state, message=f"{state.message} The current credential (generation {generations.live}) {defect}.")
 
 
-def record(generations: Generations) -> tuple[Write, ...]:
+def update_annotations(generations: Generations) -> tuple[Write, ...]:
     """Keeps the annotations of the restricted credentials up to date.
 
     The live one records each role that is bound later, so that its removal is noticed too. A refused one records the
@@ -172,10 +172,10 @@ def record(generations: Generations) -> tuple[Write, ...]:
     return tuple(writes)
 
 
-def decide_unused(generations: Generations, wanted: int) -> RemovalDecision:
+def remove_unused_imports(generations: Generations, wanted: int) -> RemovalDecision:
     """Removes the imports that no credential refers to, and that the next generation does not need."""
     children = generations.terms.children
-    used = {name for child in generations.credentials.values() for _, name in references(child)}
+    used = {name for child in generations.credentials.values() for _, name in referenced_imports(child)}
     if wanted != generations.live:
         used |= {body["metadata"]["name"] for body in generations.imports(wanted).all}
 

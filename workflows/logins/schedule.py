@@ -12,7 +12,7 @@ from enum import Enum
 
 from workflows.api.child import Child
 from workflows.api.rotation import Schedule, whole_seconds
-from workflows.children.manifests import Manifests, revoked
+from workflows.children.manifests import Manifests, read_revoked_generation
 from workflows.keystone import korc
 from workflows.logins import passwords
 from workflows.reconcile.observed import Body, Observed
@@ -52,7 +52,7 @@ def rotation_cause(
 
 def is_revoked(user: Child) -> bool:
     """True if `rotate --now` has asked to end the User's current password, even if no other can be delivered."""
-    return revoked(user) >= passwords.generation_of(user)
+    return read_revoked_generation(user) >= passwords.generation_of(user)
 
 
 def next_rotation(

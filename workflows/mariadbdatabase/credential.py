@@ -10,10 +10,10 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
-from workflows.api.meta import is_true
+from workflows.api.meta import is_condition_true
 from workflows.api.openbao import ONBOARDING, creds_path
 from workflows.api.orders.mariadbdatabase import REFRESH
-from workflows.children.state import ChildState, Phase, decide_declared, ready_detail
+from workflows.children.state import ChildState, Phase, decide_against_manifest, ready_detail
 from workflows.mariadbdatabase import manifests, reasons, schema
 from workflows.mariadbdatabase.delivery import LOGIN_KEYS, OPEN_CONNECTIONS
 from workflows.mariadbdatabase.manifests import (
@@ -28,7 +28,7 @@ from workflows.mariadbdatabase.manifests import (
 )
 from workflows.reconcile.decision import Decision, Write, annotate, patch
 from workflows.reconcile.observed import Observed, mention
-from workflows.reconcile.times import nearest, parsed, rfc3339
+from workflows.reconcile.times import earliest_future_time, parse_rfc3339, rfc3339
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
 
 OVERDUE_SECONDS = 26 * 3600.0
@@ -104,7 +104,7 @@ def decide_credential(order: DatabaseOrder, seen: Observed, report: ServerReport
         status=True,
         reason=reasons.PROVISIONED,
         message=message,
-        until=nearest(seen.now, _overdue_at(order, seen), postponed_to),
+        until=earliest_future_time(seen.now, _overdue_at(order, seen), postponed_to),
     )
     return Decision(verdict=verdict, writes=requests, fields={**fields, "databaseName": order.schema_name})
 
@@ -143,7 +143,7 @@ def revocation_due() -> Decision:
 def has_fetched(order: DatabaseOrder, seen: Observed) -> bool:
     """True if the ExternalSecret reports that its last fetch has succeeded."""
     external_secret = seen.of(manifests.external_secret(order))
-    return external_secret is not None and is_true(external_secret.status.conditions, "Ready")
+    return external_secret is not None and is_condition_true(external_secret.status.conditions, "Ready")
 
 
 def refresh_time(order: DatabaseOrder, seen: Observed) -> str:
@@ -158,12 +158,12 @@ def has_login(order: DatabaseOrder, seen: Observed) -> bool:
     return secret is not None and all(secret.data.get(key) for key in LOGIN_KEYS)
 
 
-def refuse(reason: str, message: str) -> Decision:
+def report_rejected(reason: str, message: str) -> Decision:
     """Sets `DatabaseReady` to False for a cause that only an outside change resolves, so it is polled rarely."""
     return Decision(verdict=not_ready(reasons.DATABASE_READY, reason, message, REFRESH_SECONDS))
 
 
-def wait(reason: str, message: str) -> Decision:
+def report_waiting(reason: str, message: str) -> Decision:
     """Sets `DatabaseReady` to False for a cause that is expected to pass by itself."""
     return Decision(verdict=not_ready(reasons.DATABASE_READY, reason, message, WAIT_SECONDS))
 
@@ -177,13 +177,13 @@ def _check_children(order: DatabaseOrder, seen: Observed) -> Decision | None:
         (manifests.generator(order), reasons.WAITING_FOR_CREDENTIALS),
         (manifests.external_secret(order), reasons.WAITING_FOR_CREDENTIALS),
     ):
-        state = decide_declared(body, marks, seen)
+        state = decide_against_manifest(body, marks, seen)
         if not state.ready or state.child is None:
             return _report_outdated_child(body, reason, state)
         if body["kind"] == VAULT_DYNAMIC_SECRET:
             # Do not wait for the VaultDynamicSecret, because no controller sets its status.
             continue
-        if not is_true(state.child.status.conditions, "Ready"):
+        if not is_condition_true(state.child.status.conditions, "Ready"):
             # Report an overdue refresh ahead of the controller's message, because the credential is about to expire.
             return _check_age(order, seen) or _report_unready_child(order, body, reason, state)
     return None
@@ -191,8 +191,8 @@ def _check_children(order: DatabaseOrder, seen: Observed) -> Decision | None:
 
 def _report_outdated_child(body: Body, reason: str, state: ChildState) -> Decision:
     if state.phase is Phase.REFUSED and body["kind"] == DATABASE:
-        return refuse(reasons.COLLISION, state.message)
-    return replace(wait(reason, state.message), writes=state.writes, linger=state.phase is Phase.WAITING)
+        return report_rejected(reasons.COLLISION, state.message)
+    return replace(report_waiting(reason, state.message), writes=state.writes, linger=state.phase is Phase.WAITING)
 
 
 def _report_unready_child(order: DatabaseOrder, body: Body, reason: str, state: ChildState) -> Decision:
@@ -209,7 +209,7 @@ def _report_unready_child(order: DatabaseOrder, body: Body, reason: str, state: 
                 f"metadata.name has more than {_LONGEST_NAME} characters, which External Secrets may reject. If the"
                 f" problem persists, use a shorter order name. {message}"
             )
-    return replace(wait(reason, f"{message}."), linger=True)
+    return replace(report_waiting(reason, f"{message}."), linger=True)
 
 
 def _check_login(order: DatabaseOrder, seen: Observed) -> Decision | None:
@@ -218,7 +218,7 @@ def _check_login(order: DatabaseOrder, seen: Observed) -> Decision | None:
     secret = manifests.credentials(order)
     fault = "is missing the username or password" if seen.of(secret) else "has not been created yet"
     message = f"{mention(secret)} {fault} (from {creds_path(order.role_name)})."
-    return replace(wait(reasons.WAITING_FOR_CREDENTIALS, message), linger=True)
+    return replace(report_waiting(reasons.WAITING_FOR_CREDENTIALS, message), linger=True)
 
 
 def _check_age(order: DatabaseOrder, seen: Observed) -> Decision | None:
@@ -230,7 +230,7 @@ def _check_age(order: DatabaseOrder, seen: Observed) -> Decision | None:
         " credential expires two days after that. Check that External Secrets is running, and see the ExternalSecret's"
         " events."
     )
-    return wait(reasons.REFRESH_OVERDUE, message)
+    return report_waiting(reasons.REFRESH_OVERDUE, message)
 
 
 def _check_access(order: DatabaseOrder, seen: Observed, dropped_user: str) -> Decision | None:
@@ -241,10 +241,10 @@ def _check_access(order: DatabaseOrder, seen: Observed, dropped_user: str) -> De
     body = manifests.external_secret(order)
     message = f"The delivered user was revoked or dropped in MariaDB. {mention(body)} has not fetched a new one yet."
     if user == _recorded_annotation(order, seen, REVOKED):
-        return replace(wait(reasons.WAITING_FOR_CREDENTIALS, message), linger=True)
+        return replace(report_waiting(reasons.WAITING_FOR_CREDENTIALS, message), linger=True)
     if user == dropped_user:
         request = annotate(body, REVOKED, user)
-        return replace(wait(reasons.WAITING_FOR_CREDENTIALS, message), writes=(request,), linger=True)
+        return replace(report_waiting(reasons.WAITING_FOR_CREDENTIALS, message), writes=(request,), linger=True)
     return None
 
 
@@ -284,7 +284,7 @@ def _refresh_postponed_to(order: DatabaseOrder, seen: Observed) -> datetime | No
     """Returns when a new value of the annotation `REFRESH` is served, if it has come too soon after the last one."""
     if not order.refresh or order.refresh == _recorded_annotation(order, seen, REFRESH):
         return None
-    last = parsed(_recorded_annotation(order, seen, REFRESH_PASSED_ON) or "")
+    last = parse_rfc3339(_recorded_annotation(order, seen, REFRESH_PASSED_ON) or "")
     if last is None or seen.now >= last + REFRESH_PAUSE:
         return None
     return last + REFRESH_PAUSE
@@ -303,5 +303,5 @@ def _recorded_annotation(order: DatabaseOrder, seen: Observed, annotation: str) 
 
 
 def _overdue_at(order: DatabaseOrder, seen: Observed) -> datetime | None:
-    refreshed_at = parsed(refresh_time(order, seen))
+    refreshed_at = parse_rfc3339(refresh_time(order, seen))
     return refreshed_at + timedelta(seconds=OVERDUE_SECONDS) if refreshed_at else None

@@ -28,7 +28,7 @@ from workflows.mariadbdatabase.servers import MAY_STAY_OPEN
 from workflows.mariadbdatabase.users import DEFAULT_TTL
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import mention
-from workflows.reconcile.times import parsed
+from workflows.reconcile.times import parse_rfc3339
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
 
 CA = "ca.crt"
@@ -69,7 +69,7 @@ def address(order: DatabaseOrder, server: Child | None = None) -> Address | None
     return Address.parse(order.plane.published_database_endpoint)
 
 
-def no_address(order: DatabaseOrder) -> Decision:
+def report_missing_address(order: DatabaseOrder) -> Decision:
     """Returns the refusal for an order for which `address` has returned None."""
     plane = order.plane
     if endpoint := plane.published_database_endpoint:
@@ -125,7 +125,7 @@ def decide_delivery(order: DatabaseOrder, content: SecretContent, live: Child | 
     wanted = WantedSecret(
         order=order.ref,
         marks=manifests.marks(order.ref, order.uid),
-        body=manifests.delivered(order),
+        body=manifests.delivered_secret_manifest(order),
         data=content.data,
         credential_keys=KEYS,
     )
@@ -193,7 +193,7 @@ def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Live
 
 def lifetime(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Lifetime | None:
     """Returns the lifetime of the delivered credential, which is that of its lease in OpenBao."""
-    fetched_at = parsed(status.get("credentialsRefreshedAt") or "")
+    fetched_at = parse_rfc3339(status.get("credentialsRefreshedAt") or "")
     if fetched_at is None:
         return None
     return Lifetime(
@@ -203,7 +203,7 @@ def lifetime(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Lifetime | 
 
 
 def _unix_time(text: str) -> int:
-    time = parsed(text)
+    time = parse_rfc3339(text)
     return int(time.timestamp()) if time else 0
 
 

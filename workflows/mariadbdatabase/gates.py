@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from workflows.api.controlplane import DB_CREDENTIALS_READY, ControlPlane
-from workflows.api.meta import find
+from workflows.api.meta import find_condition
 from workflows.api.openbao import ONBOARDING
 from workflows.mariadbdatabase import reasons
 from workflows.reconcile import gates, settings
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS
 
 
-def dynamic(plane: ControlPlane) -> gates.GateFailure | None:
+def require_dynamic_credentials(plane: ControlPlane) -> gates.GateFailure | None:
     """Requires a shared MariaDB that the plane runs and whose credentials OpenBao already issues."""
     if not plane.issues_credentials:
         return gates.GateFailure(
@@ -25,10 +25,12 @@ def dynamic(plane: ControlPlane) -> gates.GateFailure | None:
             f"DBCredentialsReady of ControlPlane {plane.key} is not True yet. Its database must be onboarded with"
             f" {ONBOARDING}."
         )
-        if reported := find(plane.status.conditions, DB_CREDENTIALS_READY):
+        if reported := find_condition(plane.status.conditions, DB_CREDENTIALS_READY):
             message += f" The condition reports {reported.reason}."
         else:
-            message += f" If no other operator manages this ControlPlane, {settings.serve(plane.namespace)}."
+            message += (
+                f" If no other operator manages this ControlPlane, {settings.manage_namespace_hint(plane.namespace)}."
+            )
         return gates.GateFailure(reason=reasons.WAITING_FOR_DB_CREDENTIALS, message=message, requeue_after=WAIT_SECONDS)
     return None
 

@@ -24,7 +24,7 @@ from workflows.api.meta import Model
 from workflows.api.openbao import CLIENT, OpenBaoAddress, creds_path
 from workflows.api.orders.mariadbdatabase import DELETE, MariaDBDatabaseSpec
 from workflows.delivery.database_engine import Role
-from workflows.delivery.secret import delivered_secret, delivering_marks
+from workflows.delivery.secret import delivered_secret, marks_with_delivered_secret
 from workflows.mariadbdatabase import schema, users
 from workflows.reconcile.inherited import InheritedMetadata
 from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
@@ -168,7 +168,7 @@ def schema_label(schema_name: str) -> dict[str, str]:
 
 
 def marks(order: OrderRef, uid: str) -> OwnershipMarks:
-    return delivering_marks(SEGMENT, order, uid)
+    return marks_with_delivered_secret(SEGMENT, order, uid)
 
 
 def claim(order: DatabaseOrder) -> str:
@@ -209,7 +209,7 @@ def database(order: DatabaseOrder, live: Child | None = None) -> Body:
     spec = {
         "mariaDbRef": {"name": order.mariadb, "waitForIt": True},
         "name": order.schema_name,
-        "cleanupPolicy": cleanup(order.spec),
+        "cleanupPolicy": cleanup_policy(order.spec),
         **initial,
     }
     labels = ownership_labels(order.ref)
@@ -219,7 +219,7 @@ def database(order: DatabaseOrder, live: Child | None = None) -> Body:
     return {"kind": DATABASE, "metadata": meta, "spec": spec}
 
 
-def cleanup(spec: MariaDBDatabaseSpec) -> str:
+def cleanup_policy(spec: MariaDBDatabaseSpec) -> str:
     """Translates the order's deletion policy into mariadb-operator's `cleanupPolicy`."""
     return "Delete" if spec.effective_policy == DELETE else SKIP
 
@@ -276,7 +276,7 @@ def credentials(order: DatabaseOrder) -> Body:
     return {"kind": SECRET, "metadata": {"name": credentials_name(order.ref), "namespace": order.plane.namespace}}
 
 
-def delivered(order: DatabaseOrder) -> Body:
+def delivered_secret_manifest(order: DatabaseOrder) -> Body:
     return delivered_secret(order.ref, order.uid, order.namespace_uid, order.inherited)
 
 

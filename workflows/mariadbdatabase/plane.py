@@ -21,7 +21,7 @@ def _ca_secrets(plane: ControlPlane) -> Iterator[Location]:
 
 
 PLANE_USE = PlaneRequirements(
-    gates=(gates.dynamic,),
+    gates=(gates.require_dynamic_credentials,),
     ignores=(
         "region",
         "korc",

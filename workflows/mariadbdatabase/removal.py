@@ -16,7 +16,7 @@ from enum import Enum
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
-from workflows.api.meta import Model, find
+from workflows.api.meta import Model, find_condition
 from workflows.api.openbao import CLIENT, creds_path
 from workflows.api.orders.mariadbdatabase import RETAIN, MariaDBDatabaseSpec
 from workflows.children.controller import RetryingControllerPolicy
@@ -74,7 +74,7 @@ class SchemaClaim(Model):
     lost_at: datetime | None = None
 
 
-def decide_fate(ref: OrderRef, order: ObservedOrder, claim: SchemaClaim | None) -> SchemaDisposition:
+def decide_schema_disposition(ref: OrderRef, order: ObservedOrder, claim: SchemaClaim | None) -> SchemaDisposition:
     """Decides whether the schema of a deleted order is dropped, and by whom."""
     retains = MariaDBDatabaseSpec.model_validate(order.spec).effective_policy == RETAIN
     # An order without an OpenBao role has never received a credential for the schema.
@@ -118,7 +118,7 @@ def decide_children(
     return replace(removing, writes=(*before, *policies, *after))
 
 
-def decide_rescue(marks: OwnershipMarks, seen: Observed) -> RemovalDecision:
+def protect_schema_from_drop(marks: OwnershipMarks, seen: Observed) -> RemovalDecision:
     """Keeps the schema of a live order whose Database was deleted by hand, if mariadb-operator has not dropped it yet.
 
     The operator may get to it hours later, and would then drop whichever schema has the name.
@@ -136,7 +136,7 @@ def own_databases(marks: OwnershipMarks, seen: Observed) -> list[Child]:
 
 
 def _set_policy(spec: MariaDBDatabaseSpec, database: Child, fate: SchemaDisposition) -> tuple[Write, ...]:
-    wanted = manifests.cleanup(spec) if fate is SchemaDisposition.UNKEYED else manifests.SKIP
+    wanted = manifests.cleanup_policy(spec) if fate is SchemaDisposition.UNKEYED else manifests.SKIP
     if database.spec.get("cleanupPolicy") == wanted:
         return ()
     if database.deleting and wanted != manifests.SKIP:
@@ -168,14 +168,14 @@ def describe_missing_certificate(plane_namespace: str) -> str:
     )
 
 
-def describe_unleased(schema_name: str, delivered: bytes) -> str:
+def describe_users_without_lease(schema_name: str, delivered: bytes) -> str:
     return (
         "database users to be locked manually, because OpenBao has no lease for them."
         f" {users.describe_lock(schema_name, delivered)}"
     )
 
 
-def describe_awaited(pods: Sequence[str], end: datetime) -> str:
+def describe_awaited_servers(pods: Sequence[str], end: datetime) -> str:
     return (
         f"{', '.join(pods)} to confirm that the revoked users are gone and their connections are closed. A server"
         " cannot confirm while it is down or its replication lags, for example during a backup. The deletion continues"
@@ -183,7 +183,7 @@ def describe_awaited(pods: Sequence[str], end: datetime) -> str:
     )
 
 
-def describe_unchecked(schema_name: str) -> str:
+def describe_unverified_revocation(schema_name: str) -> str:
     return (
         f"MariaDB to confirm that no users issued for schema {schema_name!r} remain. OpenBao cannot query the server."
         " See the worker log for the cause. The platform team should delete the ControlPlane's MariaDB object only if"
@@ -191,7 +191,7 @@ def describe_unchecked(schema_name: str) -> str:
     )
 
 
-def describe_held(schema_name: str) -> str:
+def describe_locked_schema(schema_name: str) -> str:
     """Names a schema that cannot be dropped because a session is using it."""
     return (
         f"schema {schema_name!r} to be dropped: a session is blocking the drop with an open transaction or a lock."
@@ -203,7 +203,7 @@ def describe_held(schema_name: str) -> str:
 
 def describe_unready(server: Child) -> tuple[str, ...]:
     """Names the MariaDB if it reports that it is not Ready."""
-    ready = find(server.status.conditions, "Ready")
+    ready = find_condition(server.status.conditions, "Ready")
     if ready is None or ready.status == "True":
         return ()
     return (

@@ -49,7 +49,7 @@ def create_script(schema: str, key: str, keystone_namespace: str, *, is_new: boo
     if is_new:
         exists = f"EXISTS(SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}')"
         before.append(fail_if_any(f"{users.select_logins(schema)} AND NOT {exists}"))
-        before.append(users.free_name(schema))
+        before.append(users.clean_up_dropped_schema_sql(schema))
     # Check again after the CREATE, in case someone else created the schema after the first check.
     return statement_role(keystone_namespace, *before, create, check)
 
@@ -102,7 +102,7 @@ def cleanup_script(schema: str, keystone_namespace: str) -> Role:
 
     Otherwise they would have access to the next schema of that name. The script does nothing if the schema exists.
     """
-    return statement_role(keystone_namespace, users.free_name(schema))
+    return statement_role(keystone_namespace, users.clean_up_dropped_schema_sql(schema))
 
 
 def set_owner_statement(schema: str, key: str) -> str:

@@ -20,7 +20,7 @@ def cluster_name(plane: ControlPlane | None) -> str:
     return messaging.cluster_ref.name if messaging else ""
 
 
-def managed(plane: ControlPlane) -> GateFailure | None:
+def require_managed_broker(plane: ControlPlane) -> GateFailure | None:
     """Requires a plane that runs its own broker, because creating a vhost needs the administrator's login."""
     if cluster_name(plane):
         return None
@@ -47,10 +47,10 @@ def _broker_location(plane: ControlPlane) -> Iterator[Location]:
 
 
 PLANE_USE = PlaneRequirements(
-    gates=(managed,),
+    gates=(require_managed_broker,),
     ignores=("region", "korc", "services", "infrastructure.database", "infrastructure.published_database_endpoint"),
     follows={RABBITMQ_CLUSTER: _broker_location},
-    nested={RABBITMQ_CLUSTER: cluster.followed_secrets},
+    nested={RABBITMQ_CLUSTER: cluster.watched_tls_secrets},
 )
 
 

@@ -14,7 +14,7 @@ from ipaddress import ip_address
 from typing import Any
 
 from workflows.api.child import Child
-from workflows.api.meta import find, is_true
+from workflows.api.meta import find_condition, is_condition_true
 from workflows.delivery.address import Address
 
 MANAGEMENT_URL = "rabbitmq.com/operator-connection-uri"
@@ -30,7 +30,7 @@ def tls_secrets(spec: Spec) -> tuple[str, str]:
     return tls.get("secretName") or "", tls.get("caSecretName") or ""
 
 
-def followed_secrets(spec: Spec) -> Iterator[str]:
+def watched_tls_secrets(spec: Spec) -> Iterator[str]:
     """Returns the TLS Secrets that the watcher follows, so that a renewed CA is delivered."""
     return (name for name in tls_secrets(spec) if name)
 
@@ -49,7 +49,7 @@ def admin_secret(status: Mapping[str, Any]) -> str:
     return (default_user.get("secretReference") or {}).get("name") or ""
 
 
-def service_of(cluster: Child, host: str, port: str) -> Address:
+def broker_address(cluster: Child, host: str, port: str) -> Address:
     """Returns the broker's address from `host` and `port` of the administrator's Secret.
 
     An external Secret is written by hand, and no operator checks these keys. So the Service's host or port replaces a
@@ -175,20 +175,20 @@ class BrokerCluster:
         conditions = self.cluster.status.conditions
         if self.cluster.spec.get("replicas") == 0:
             return f"{self} is scaled to zero."
-        if is_true(conditions, "ClusterAvailable") or is_true(conditions, "AllReplicasReady"):
+        if is_condition_true(conditions, "ClusterAvailable") or is_condition_true(conditions, "AllReplicasReady"):
             return ""
         return f"{self} is not available yet."
 
     @property
     def lacks_replica(self) -> bool:
         """True if the cluster operator reports that a replica is not ready."""
-        ready = find(self.cluster.status.conditions, "AllReplicasReady")
+        ready = find_condition(self.cluster.status.conditions, "AllReplicasReady")
         return ready is not None and ready.status != "True"
 
     @property
     def all_ready_since(self) -> datetime | None:
         """Returns since when all replicas are ready, or None. Only then is a list of connections complete."""
-        ready = find(self.cluster.status.conditions, "AllReplicasReady")
+        ready = find_condition(self.cluster.status.conditions, "AllReplicasReady")
         if ready is None or ready.status != "True":
             return None
         return ready.last_transition_time or self.cluster.metadata.creation_timestamp

@@ -28,7 +28,7 @@ def address(order: OrderRef, plane: ControlPlane, bus: BrokerCluster) -> Address
     return Address.parse(plane.spec.infrastructure.published_messaging_endpoint)
 
 
-def no_address(order: OrderRef, plane: ControlPlane, bus: BrokerCluster) -> Verdict:
+def report_missing_address(order: OrderRef, plane: ControlPlane, bus: BrokerCluster) -> Verdict:
     """Returns the refusal for an order for which `address` has returned None."""
     field = f"spec.infrastructure.publishedMessagingEndpoint of ControlPlane {plane.key}"
     if endpoint := plane.spec.infrastructure.published_messaging_endpoint:
@@ -68,7 +68,7 @@ def check_certificate(delivered: Verdict, order: OrderRef, to: Address, bus: Bro
     return delivered.model_copy(update={"message": delivered.message + note})
 
 
-def values(to: Address, vhost: str, user: str, password: str, *, tls: bool) -> dict[str, str]:
+def secret_values(to: Address, vhost: str, user: str, password: str, *, tls: bool) -> dict[str, str]:
     """Returns the data of the delivered Secret. It contains the password, so only activities call this function."""
     query = "?ssl=true" if tls else ""
     url = f"rabbit://{user}:{quote(password, safe='')}@{to}/{vhost}{query}"

@@ -9,7 +9,7 @@ from dataclasses import replace
 from datetime import timedelta
 from shlex import quote
 
-from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, as_fields
+from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, users_to_status_fields
 from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import RemovalDecision
 from workflows.children.state import ChildState, Phase, foreign_or_deleting
@@ -19,7 +19,7 @@ from workflows.rabbitmqvhost.topology import KINDS, MADE_FOR, TAG, decide_child
 from workflows.rabbitmqvhost.users import UserGenerations, UserTerms
 from workflows.reconcile.decision import Decision, Write, WriteOperation, write
 from workflows.reconcile.observed import Observed
-from workflows.reconcile.times import nearest, rfc3339
+from workflows.reconcile.times import earliest_future_time, rfc3339
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
 
 _LOSS_REPORTED = timedelta(hours=24)
@@ -75,7 +75,7 @@ def _decide_users(users: UserGenerations, vhost: Obstacle | None) -> Decision:
     writes = _next_writes(users, [vhost, successor, live], broken, removing)
     fields = {
         "vhost": terms.topology.vhost_name,
-        **as_fields(users.reported()),
+        **users_to_status_fields(users.reported()),
         CONNECTED_USERS: _connected_old_users(users) or None,
     }
     if live is not None:
@@ -266,7 +266,7 @@ def _ready_verdict(
         status=True,
         reason=reasons.PROVISIONED,
         message=" ".join(sentences),
-        until=nearest(now, *dates),
+        until=earliest_future_time(now, *dates),
         requeue_after=WAIT_SECONDS if has_work else None,
     )
 

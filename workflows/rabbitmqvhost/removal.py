@@ -31,7 +31,7 @@ from workflows.rabbitmqvhost.topology import (
     state_of,
 )
 from workflows.reconcile.decision import Write, WriteOperation, patch, write
-from workflows.reconcile.naming import order_named
+from workflows.reconcile.naming import order_from_labels
 from workflows.reconcile.observed import Observed, mention, reference_to
 
 
@@ -40,7 +40,7 @@ def belongs_to_another_order(topology: Topology, seen: Observed) -> bool:
     live = seen.of(topology.vhost())
     if live is None or topology.children.marks.own(live.metadata):
         return False
-    return order_named(RABBITMQ_VHOST.kind, live.metadata.labels) is not None
+    return order_from_labels(RABBITMQ_VHOST.kind, live.metadata.labels) is not None
 
 
 def decide_users(topology: Topology, kept: Collection[int], answers: BrokerReport, seen: Observed) -> RemovalDecision:
@@ -84,7 +84,7 @@ def decide_users(topology: Topology, kept: Collection[int], answers: BrokerRepor
     )
 
 
-def describe_unclosed(bus: BrokerCluster) -> tuple[str, ...]:
+def describe_open_connections(bus: BrokerCluster) -> tuple[str, ...]:
     """Returns what has to happen before deleted users count as disconnected. The text continues "Waiting for ...".
 
     RabbitMQ closes a deleted user's connections once, and skips the nodes that it cannot reach. Its list of connections

@@ -17,7 +17,7 @@ from workflows.rabbitmqvhost.bus import LoginState
 from workflows.rabbitmqvhost.users import UserGenerations
 from workflows.reconcile.decision import Write, patch
 from workflows.reconcile.observed import Body, Observed, reference_to
-from workflows.reconcile.times import parsed, rfc3339
+from workflows.reconcile.times import parse_rfc3339, rfc3339
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
 
 _REDECLARED = "c5c3.io/redeclared"
@@ -98,7 +98,7 @@ def redeclare_user(users: UserGenerations, number: int) -> tuple[Write, ...]:
 
 def lost_at(vhost: Child | None) -> datetime | None:
     """Returns when the broker was last found without this vhost, or None if that has never happened."""
-    return parsed(vhost.metadata.annotations.get(_LOST, "")) if vhost else None
+    return parse_rfc3339(vhost.metadata.annotations.get(_LOST, "")) if vhost else None
 
 
 def _redeclare(body: Body, seen: Observed) -> tuple[Write, ...]:
@@ -109,7 +109,7 @@ def _redeclare(body: Body, seen: Observed) -> tuple[Write, ...]:
     live = seen.of(body)
     if live is None:
         return ()
-    last = parsed(live.metadata.annotations.get(_REDECLARED, ""))
+    last = parse_rfc3339(live.metadata.annotations.get(_REDECLARED, ""))
     if last is not None and seen.now - last < _REDECLARE_PAUSE:
         return ()
     annotations = {_REDECLARED: rfc3339(seen.now)}

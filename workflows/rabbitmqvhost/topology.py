@@ -13,12 +13,12 @@ from typing import Any, NamedTuple
 
 from workflows.api.child import Child
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET, Kind
-from workflows.api.meta import find
+from workflows.api.meta import find_condition
 from workflows.children.controller import RetryingControllerPolicy
 from workflows.children.declared import ChildDeclaration
-from workflows.children.manifests import Manifests, generation
-from workflows.children.state import ChildState, Phase, decide_declared
-from workflows.delivery.secret import delivering_marks
+from workflows.children.manifests import Manifests, parse_generation
+from workflows.children.state import ChildState, Phase, decide_against_manifest
+from workflows.delivery.secret import marks_with_delivered_secret
 from workflows.reconcile.decision import WriteOperation, write
 from workflows.reconcile.observed import Body, Observed, mention, reference_to
 from workflows.reconcile.order import OrderRef
@@ -77,7 +77,7 @@ class IssuedUser(NamedTuple):
 
 
 def marks(order: OrderRef, uid: str) -> OwnershipMarks:
-    return delivering_marks("vhost", order, uid)
+    return marks_with_delivered_secret("vhost", order, uid)
 
 
 @dataclass(frozen=True)
@@ -96,7 +96,7 @@ class Topology:
 
     def generation_of(self, user_name: str) -> int:
         """Returns the generation of the broker's user with this name, or 0 if the order never uses that name."""
-        number = generation(user_name.rpartition("-v")[2])
+        number = parse_generation(user_name.rpartition("-v")[2])
         return number if user_name == self.user_name(number) else 0
 
     def vhost(self, **spec: object) -> dict[str, Any]:
@@ -150,7 +150,7 @@ def decide_child(wanted: Body, marks: OwnershipMarks, seen: Observed, new: Body 
 
     new  the manifest for creating a missing child, if it has fields that an existing one need not have
     """
-    state = decide_declared(wanted, marks, seen)
+    state = decide_against_manifest(wanted, marks, seen)
     if state.child is None and state.writes:
         return replace(state, writes=(write(WriteOperation.CREATE, new or wanted),))
     if state.ready and state.child is not None:
@@ -161,7 +161,7 @@ def decide_child(wanted: Body, marks: OwnershipMarks, seen: Observed, new: Body 
 def state_of(child: Child) -> ChildState:
     """Reads the operator's report on a child. READY means only that its last request to the broker has succeeded."""
     named = mention(reference_to(child))
-    ready = find(child.status.conditions, "Ready")
+    ready = find_condition(child.status.conditions, "Ready")
     is_outdated = child.status.observed_generation != child.metadata.generation
     if ready is None or (ready.status == "True" and is_outdated):
         message = f"The topology operator has not reconciled {named} yet."

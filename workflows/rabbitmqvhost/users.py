@@ -13,16 +13,16 @@ from typing import Self
 
 from workflows.api.child import Child
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST
-from workflows.children.manifests import requested, revoked
+from workflows.children.manifests import read_requested_generation, read_revoked_generation
 from workflows.children.state import Phase
 from workflows.delivery.overlap import RESTORED, OverlappingRotation, RotationTerms
 from workflows.rabbitmqvhost.bus import BrokerReport
 from workflows.rabbitmqvhost.cluster import BrokerCluster
-from workflows.rabbitmqvhost.removal import describe_unclosed
+from workflows.rabbitmqvhost.removal import describe_open_connections
 from workflows.rabbitmqvhost.topology import MADE_FOR, PASSWORD, PERMISSION, STRAY, USER, Topology, state_of
 from workflows.reconcile.decision import Write, annotate
 from workflows.reconcile.observed import reference_to
-from workflows.reconcile.times import parsed, rfc3339
+from workflows.reconcile.times import parse_rfc3339, rfc3339
 
 UNUSED_SINCE = "c5c3.io/unused-since"
 """Annotation of an old user's Permission: since when the user has no connection. It is empty while there is one."""
@@ -91,11 +91,11 @@ class UserGenerations(OverlappingRotation):
 
         `rotate` records its request on the Vhost.
         """
-        return max(self.terms.declared, requested(self._vhost))
+        return max(self.terms.declared, read_requested_generation(self._vhost))
 
     @property
     def revoked(self) -> int:
-        return revoked(self._vhost)
+        return read_revoked_generation(self._vhost)
 
     @property
     def highest_restored(self) -> int:
@@ -175,7 +175,7 @@ class UserGenerations(OverlappingRotation):
     def unclosed(self) -> tuple[str, ...]:
         """Returns why a user that `rotate --now` has ended may still be connected."""
         is_confirmed = self.revoked <= (self.status.revoked_generation or 0)
-        return () if is_confirmed else describe_unclosed(self.terms.bus)
+        return () if is_confirmed else describe_open_connections(self.terms.bus)
 
     @cached_property
     def old_users(self) -> dict[int, OldUser]:
@@ -247,7 +247,7 @@ class UserGenerations(OverlappingRotation):
             if not pause or number < self.declared or number <= self.highest_restored:
                 return OldUser(keep=False)
 
-        first_check = parsed(permission.metadata.annotations.get(key, ""))
+        first_check = parse_rfc3339(permission.metadata.annotations.get(key, ""))
         # A check from before a replica's restart does not count, because clients may still be reconnecting.
         if first_check is None or first_check < all_ready_since:
             record = annotate(reference_to(permission), key, rfc3339(now))

@@ -12,7 +12,7 @@ from typing import TypeVar
 Answer = TypeVar("Answer")
 
 
-async def side_by_side(*blocks: Awaitable[Answer]) -> list[Answer]:
+async def run_concurrently(*blocks: Awaitable[Answer]) -> list[Answer]:
     """Runs the coroutines concurrently and returns their results. If any fails, raises its error after all end."""
     answers = await asyncio.gather(*blocks, return_exceptions=True)
     for answer in answers:

@@ -20,7 +20,9 @@ NOT_ALL_READY = "NotAllReady"
 PAUSED = "Paused"
 
 
-def ready(types: Sequence[str], verdicts: Mapping[str, bool], note: str, reason: str = NOT_ALL_READY) -> Verdict:
+def ready_verdict(
+    types: Sequence[str], verdicts: Mapping[str, bool], note: str, reason: str = NOT_ALL_READY
+) -> Verdict:
     """Returns the verdict on `Ready`. It is True if every listed type is present and True, and there is no note."""
     if note:
         return Verdict(type=READY, status=False, reason=reason, message=note)
@@ -58,7 +60,7 @@ def false_types(live: Mapping[str, Any], types: Sequence[str]) -> list[str]:
     return [type_ for type_ in types if type_ in unmet]
 
 
-def changes(
+def compute_status_patch(
     live: Mapping[str, Any],
     generation: int,
     types: Sequence[str],
@@ -84,7 +86,7 @@ def changes(
     # Derive `Ready` from the other conditions, unless the kind has its own verdict for it. A `note` always makes it
     # False.
     if note or READY not in decided:
-        decided[READY] = ready(types, status_of, note, reason)
+        decided[READY] = ready_verdict(types, status_of, note, reason)
     updated = dict(stored)
     for verdict in decided.values():
         updated[verdict.type] = _condition(stored.get(verdict.type), verdict, generation, now)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane
 from workflows.api.lockout import Lockout
-from workflows.api.meta import find
+from workflows.api.meta import find_condition
 from workflows.reconcile import settings
 from workflows.reconcile.naming import LABEL_LIMIT
 from workflows.reconcile.order import OrderRef
@@ -27,7 +27,7 @@ class GateFailure(Verdict):
     status: bool = False
 
 
-def cluster_name(order: OrderRef) -> GateFailure | None:
+def check_cluster_name(order: OrderRef) -> GateFailure | None:
     """Refuses an order whose cluster's name does not fit a label. Only a rename helps, so there is no requeue."""
     if len(order.cluster.encode()) <= LABEL_LIMIT:
         return None
@@ -38,7 +38,7 @@ def cluster_name(order: OrderRef) -> GateFailure | None:
     )
 
 
-def locked_out(order: OrderRef, lockout: Lockout) -> GateFailure:
+def access_revoked_failure(order: OrderRef, lockout: Lockout) -> GateFailure:
     """Returns the refusal for an order in a namespace whose access the platform team has revoked."""
     return GateFailure(
         reason=ACCESS_REVOKED,
@@ -59,7 +59,7 @@ def plane_not_found(plane_key: str) -> GateFailure:
     )
 
 
-def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> GateFailure | None:
+def check_namespace_assigned(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> GateFailure | None:
     """Refuses the order unless the plane exists and assigns its namespace.
 
     On a target cluster a missing plane is reported like a missing assignment, so that tenants cannot discover planes.
@@ -76,23 +76,24 @@ def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> G
     )
 
 
-def admin_credential(plane: ControlPlane) -> GateFailure | None:
+def check_admin_credential(plane: ControlPlane) -> GateFailure | None:
     """Refuses the order until the plane's admin login works, because K-ORC cannot reach Keystone without it."""
     if plane.admin_credential_ready:
         return None
     message = f"AdminCredentialReady of ControlPlane {plane.key} is not True yet."
-    if reported := find(plane.status.conditions, ADMIN_CREDENTIAL_READY):
+    if reported := find_condition(plane.status.conditions, ADMIN_CREDENTIAL_READY):
         message += f" It reports {reported.reason}."
     elif plane.external:
         message += (
-            f" A new ControlPlane needs a few seconds. If its status stays empty, {settings.serve(plane.namespace)}."
+            f" A new ControlPlane needs a few seconds. If its status stays empty,"
+            f" {settings.manage_namespace_hint(plane.namespace)}."
         )
-    elif find(plane.status.conditions, DB_CREDENTIALS_READY):
+    elif find_condition(plane.status.conditions, DB_CREDENTIALS_READY):
         message += " If this ControlPlane has only a database or a broker, order from one that has a Keystone."
     return GateFailure(reason=WAITING_FOR_ADMIN_CREDENTIAL, message=message, requeue_after=WAIT_SECONDS)
 
 
-def order_name(order: OrderRef) -> GateFailure | None:
+def check_order_name(order: OrderRef) -> GateFailure | None:
     """Refuses an order whose name does not fit a label. The admission rules do too, where they are installed.
 
     The reason is empty, because each condition of the kind supplies its own.

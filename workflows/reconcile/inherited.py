@@ -63,7 +63,7 @@ class InheritedMetadata(Model):
         return {**body, "metadata": meta}
 
 
-def outdated(live: Meta, wanted: Body) -> bool:
+def has_obsolete_metadata(live: Meta, wanted: Body) -> bool:
     """True if the object still has a key that was removed from the order. Other managers' keys do not count."""
     for field in _FIELDS:
         for key in getattr(live, field):

@@ -39,7 +39,7 @@ def ownership_labels(order: OrderRef) -> dict[str, str]:
     return {f"{stem}-name": order.name, f"{stem}-namespace": order.namespace, f"{stem}-cluster": cluster}
 
 
-def order_named(kind: str, labels: Mapping[str, str], *, at_home: bool = False) -> OrderRef | None:
+def order_from_labels(kind: str, labels: Mapping[str, str], *, at_home: bool = False) -> OrderRef | None:
     """The order of this kind that a child's labels name; None if a label is missing.
 
     at_home  the kind is served only on the management cluster, so its children have no cluster label
@@ -102,7 +102,7 @@ def fairness_key(plane: str, order: OrderRef) -> str:
 
 
 @replayed
-def shortened(text: str, limit: int = 180) -> str:
+def truncate_to_bytes(text: str, limit: int = 180) -> str:
     """Truncates to `limit` bytes. The server rejects oversized texts such as summaries, which would stall the run."""
     raw = text.encode()
     return text if len(raw) <= limit else raw[: limit - 3].decode(errors="ignore") + "…"

@@ -85,7 +85,7 @@ def fingerprint(value: bytes) -> str:
     return hashlib.sha256(value).hexdigest() if value else ""
 
 
-def child_of(kind: Kind, raw: Mapping[str, Any], *, partial: bool = False) -> Child:
+def parse_child(kind: Kind, raw: Mapping[str, Any], *, partial: bool = False) -> Child:
     """Parses an object of the API server. `partial` is True if only its metadata was requested."""
     fields = {**raw, "kind": kind, "partial": partial, "data": raw.get("data") or {}}
     if kind == SECRET:

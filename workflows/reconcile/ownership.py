@@ -8,7 +8,7 @@ from typing import Any
 
 from workflows.api.kinds import SECRET, Kind
 from workflows.api.meta import Meta
-from workflows.reconcile.times import seconds
+from workflows.reconcile.times import parse_duration_seconds
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -69,7 +69,7 @@ def _has_controller(meta: Meta) -> bool:
     return any(owner.get("controller") for owner in meta.owner_references)
 
 
-def owners(kind: str, namespace: str, name: str, uid: str, namespace_uid: str) -> list[dict[str, Any]]:
+def build_owner_references(kind: str, namespace: str, name: str, uid: str, namespace_uid: str) -> list[dict[str, Any]]:
     """Returns the owner references for a child in the order's namespace: the order (controller) and the namespace.
 
     A foreground deletion immediately collects every dependent without another owner, blocking or not. That would delete
@@ -129,7 +129,7 @@ _DURATIONS = frozenset({"refreshInterval", "duration", "renewBefore"})
 
 
 def _same_duration(have: Any, want: Any) -> bool:
-    return seconds(want) is not None and seconds(have) == seconds(want)
+    return parse_duration_seconds(want) is not None and parse_duration_seconds(have) == parse_duration_seconds(want)
 
 
 def _difference_path(have: Any, want: Any) -> str | None:

@@ -15,7 +15,7 @@ Temporal replays this module, so an edit can break running workflows. See `workf
 
 from __future__ import annotations
 
-from workflows.reconcile.times import doubled
+from workflows.reconcile.times import exponential_backoff
 from workflows.reconcile.verdict import FROZEN_SECONDS
 
 POLL_SECONDS = 180.0
@@ -56,13 +56,13 @@ def interval(first: float, waited: float) -> float:
     return max(first, grown, POLL_SECONDS)
 
 
-def pause(failures: int, lasted: float, *, probed: bool) -> float:
+def failure_backoff(failures: int, lasted: float, *, probed: bool) -> float:
     """Returns the backoff in seconds after `failures` consecutive failed reconciliations: 10, 20, 40, then longer.
 
     lasted  the seconds since the first of them
     probed  the watcher probes the failing dependency, and signals the order when it is back
     """
-    seconds = doubled(FIRST_PAUSE, failures - 1, STEADY_PAUSE)
+    seconds = exponential_backoff(FIRST_PAUSE, failures - 1, STEADY_PAUSE)
     if seconds < STEADY_PAUSE:
         # Retry the first few failures quickly, whatever their cause.
         return seconds
@@ -70,7 +70,7 @@ def pause(failures: int, lasted: float, *, probed: bool) -> float:
 
 
 def describe(seconds: float, *, probed: bool) -> str:
-    """Describes the time until the next check, for the Temporal UI. `probed` is as for `pause`."""
+    """Describes the time until the next check, for the Temporal UI. `probed` is as for `failure_backoff`."""
     if probed and seconds > STEADY_PAUSE:
         return f"next check when the watcher's OpenBao probe triggers one, at the latest in {seconds:.0f} s"
     return f"next check in {seconds:.0f} s"

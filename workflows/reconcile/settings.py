@@ -28,11 +28,11 @@ def install_command(
     return f"{shlex.join([*install, *cluster_options])} | {shlex.join(apply)} -f -"
 
 
-def plane_update(plane_key: str, option: str) -> str:
+def plane_update_command(plane_key: str, option: str) -> str:
     """Returns the command, in backticks, that changes one setting of a live ControlPlane and keeps the others."""
     return f"`c5c3-orders plane update {plane_key} {option}`"
 
 
-def serve(namespace: str) -> str:
+def manage_namespace_hint(namespace: str) -> str:
     """Returns the remedy for a ControlPlane in this namespace that nothing serves."""
     return f"add {namespace} to the managed namespaces ({SERVE})"

@@ -14,7 +14,7 @@ _COUNT = "[0-9]{1,15}"
 _UNITS = {"d": 86400, "h": 3600, "m": 60, "s": 1}
 
 
-def seconds(value: object) -> int | None:
+def parse_duration_seconds(value: object) -> int | None:
     """Parses a duration of OpenBao or External Secrets: `3600`, `"3600"` or `"48h0m0s"`. Returns None if invalid."""
     if isinstance(value, bool):
         return None
@@ -29,17 +29,17 @@ def seconds(value: object) -> int | None:
 
 
 @replayed
-def doubled(first: float, times: int, longest: float) -> float:
+def exponential_backoff(first: float, times: int, longest: float) -> float:
     """Returns `first` doubled this many times, at most `longest`. The exponent is capped against an overflow."""
     return min(first * 2.0 ** min(times, 16), longest)
 
 
-def share(uid: str) -> float:
+def jitter_fraction(uid: str) -> float:
     """Returns a number from 0 to below 1 that is fixed for each uid. It serves as jitter for an object's timers."""
     return int.from_bytes(hashlib.sha256(uid.encode()).digest()[:4], "big") / 2**32
 
 
-def nearest(now: datetime, *dates: datetime | None) -> datetime | None:
+def earliest_future_time(now: datetime, *dates: datetime | None) -> datetime | None:
     """Returns the earliest of the dates that are still to come, or None."""
     return min((date for date in dates if date is not None and date > now), default=None)
 
@@ -55,7 +55,7 @@ def micro_time(moment: datetime) -> str:
     return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
-def parsed(text: str) -> datetime | None:
+def parse_rfc3339(text: str) -> datetime | None:
     """Parses a time in RFC 3339. Returns None for any other text, including a time without a zone."""
     try:
         time = datetime.fromisoformat(text)

@@ -40,7 +40,9 @@ class UnregisteredCluster(Exception):
 async def connect_management(kubeconfig: Path | None) -> Cluster:
     """Connects to the management cluster with a kubeconfig file, or else with the pod's ServiceAccount."""
     if kubeconfig is None:
-        return Cluster("", kubeconfigs.of_pod(), partial(asyncio.to_thread, kubeconfigs.of_pod))
+        return Cluster(
+            "", kubeconfigs.in_cluster_transport(), partial(asyncio.to_thread, kubeconfigs.in_cluster_transport)
+        )
     read = partial(kubeconfigs.read, kubeconfig)
     return await connect_trusted(read, None, f"the kubeconfig {kubeconfig}", kubeconfig.parent, person=False)
 
@@ -64,14 +66,16 @@ async def connect_trusted(
         # identity of this process.
         if not chosen and kubeconfigs.has_context(content, first_context):
             chosen = first_context
-        return await kubeconfigs.trusted(content, what, folder, chosen, person=person)
+        return await kubeconfigs.trusted_transport(content, what, folder, chosen, person=person)
 
-    return Cluster("", await kubeconfigs.trusted(first, what, folder, context, person=person), renew, person=person)
+    return Cluster(
+        "", await kubeconfigs.trusted_transport(first, what, folder, context, person=person), renew, person=person
+    )
 
 
 async def connect_target(name: str, kubeconfig: bytes, renew: Renew | None = None) -> Cluster:
     """Connects to a target cluster with the kubeconfig from its registration Secret."""
-    return Cluster(name, kubeconfigs.registered(name, kubeconfig), renew)
+    return Cluster(name, kubeconfigs.target_transport(name, kubeconfig), renew)
 
 
 def kubeconfig_of(secret: Object) -> bytes:
@@ -197,7 +201,7 @@ class Clusters:
 
     async def _renew(self, name: str) -> Transport:
         """Reads the Secret again after a failed request, so that a new token or CA takes effect at once."""
-        return kubeconfigs.registered(name, kubeconfig_of(await self.registration(name)))
+        return kubeconfigs.target_transport(name, kubeconfig_of(await self.registration(name)))
 
     def _retire_client(self, name: str) -> None:
         """Forgets the cluster's client, and closes it once no step can still be using it."""

@@ -88,7 +88,7 @@ class Connection:
         busy = ClusterError(context, 0, "NoAnswer", "the cluster is slow, and other orders are already waiting for it")
         try:
             # The timeout includes any Retry-After pauses, so that it limits how late a write can reach the server.
-            async with slots.using(self._name, busy), asyncio.timeout(REQUEST_SECONDS) as limit:
+            async with slots.use_backend(self._name, busy), asyncio.timeout(REQUEST_SECONDS) as limit:
                 status, data = await self._exchange(request, limit)
         except (*_NO_ANSWER, ValueError) as error:
             raise ClusterError(context, 0, type(error).__name__, self._record_unanswered(error)) from None
@@ -97,8 +97,8 @@ class Connection:
         self.refused = f"the API server{self.where} rejected the credentials" if status == 401 else ""
         if status >= 400:
             raise responses.error_of(context, status, data)
-        if (result := responses.parsed(data)) is None:
-            raise responses.unreadable(context, status)
+        if (result := responses.parse_json_object(data)) is None:
+            raise responses.unreadable_response_error(context, status)
         return result
 
     async def stream(self, request: Request, silence: float) -> AsyncGenerator[dict[str, Any]]:

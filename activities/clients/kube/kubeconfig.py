@@ -26,7 +26,7 @@ from kubernetes.aio.config import ConfigException, kube_config
 from yarl import URL
 
 from activities.clients import proxies, text_files
-from activities.clients.keyfile import nameless
+from activities.clients.keyfile import anonymous_file
 from activities.clients.kube import plugin
 from activities.clients.kube.transport import Transport
 
@@ -76,7 +76,9 @@ def parse(content: bytes, what: str) -> Fields:
         return document
 
 
-async def trusted(content: Fields, what: str, folder: Path, context: str | None, *, person: bool) -> Transport:
+async def trusted_transport(
+    content: Fields, what: str, folder: Path, context: str | None, *, person: bool
+) -> Transport:
     """Builds a transport from the kubeconfig of the product or of a person. Relative paths start at `folder`.
 
     person  standard error is read by a person and is not a log
@@ -103,7 +105,7 @@ def has_context(content: Fields, name: str) -> bool:
     return any(str(each["name"]) == name for each in content.get("contexts") or [])
 
 
-def registered(name: str, kubeconfig: bytes) -> Transport:
+def target_transport(name: str, kubeconfig: bytes) -> Transport:
     """Builds a transport from a target cluster's kubeconfig. A single context need not be marked as current."""
     what = f"the kubeconfig of cluster {name}"
     content = parse(kubeconfig, what)
@@ -117,7 +119,7 @@ def registered(name: str, kubeconfig: bytes) -> Transport:
         return _build_transport(cluster, user, Path())
 
 
-def of_pod() -> Transport:
+def in_cluster_transport() -> Transport:
     """Builds a transport that logs in with the pod's ServiceAccount."""
     host, port = (os.environ.get(f"KUBERNETES_SERVICE_{part}") for part in ("HOST", "PORT"))
     if not host or not port:
@@ -290,7 +292,7 @@ def _build_tls_context(cluster: Fields, user: Fields, folder: Path) -> tuple[ssl
         raise _UnusableKubeconfig("certificate-authority contains no certificate") from None
     if certificate:
         try:
-            with nameless(certificate + (key or b"")) as file:
+            with anonymous_file(certificate + (key or b"")) as file:
                 context.load_cert_chain(file)
         except ssl.SSLError:
             raise _UnusableKubeconfig("client-certificate and client-key are not a valid key pair") from None

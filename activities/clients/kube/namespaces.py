@@ -33,7 +33,7 @@ async def is_gone(cluster: Cluster, name: str) -> bool:
         raise
 
 
-async def has_outlived(cluster: Cluster, kind: Kind, namespace: str, name: str) -> bool:
+async def has_outlived_namespace(cluster: Cluster, kind: Kind, namespace: str, name: str) -> bool:
     """True if the object still exists although its namespace is gone, as after the namespace was force-deleted."""
     if not await is_gone(cluster, namespace):
         return False

@@ -8,7 +8,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from workflows.api.kinds import CONTROL_PLANE, Kind
 
 
-async def list_beside_planes(
+async def list_in_plane_namespaces(
     management: Cluster,
     kind: Kind,
     own_namespace: str,

@@ -26,7 +26,7 @@ async def lines(content: aiohttp.StreamReader) -> AsyncGenerator[bytes]:
         await asyncio.sleep(0)
 
 
-def parsed(data: bytes) -> dict[str, Any] | None:
+def parse_json_object(data: bytes) -> dict[str, Any] | None:
     try:
         document = json.loads(data)
     except ValueError:
@@ -34,13 +34,13 @@ def parsed(data: bytes) -> dict[str, Any] | None:
     return document if isinstance(document, dict) else None
 
 
-def unreadable(context: str, status: int) -> ClusterError:
+def unreadable_response_error(context: str, status: int) -> ClusterError:
     return ClusterError(context, status, "Unreadable", "the response is not from a Kubernetes API server")
 
 
 def error_of(context: str, status: int, data: bytes) -> ClusterError:
     """Converts an error response. Only the message of a Kubernetes Status is quoted, never another body."""
-    body = parsed(data)
+    body = parse_json_object(data)
     if body is None or body.get("kind") != "Status":
         if status == 404:
             return NotServed(
@@ -48,7 +48,7 @@ def error_of(context: str, status: int, data: bytes) -> ClusterError:
             )
         if status == 429:
             return ClusterError(context, status, "TooManyRequests", "")
-        return unreadable(context, status)
+        return unreadable_response_error(context, status)
     reason = body.get("reason") or ""
     message = body.get("message") or ""
     details = body.get("details") or {}

@@ -25,7 +25,7 @@ from opentelemetry import trace
 
 from activities.clients import text_files
 from activities.clients.errors import NoConnection, OpenBaoError
-from activities.clients.keyfile import nameless
+from activities.clients.keyfile import anonymous_file
 from activities.clients.metrics import openbao_request
 from activities.clients.openbao import database_errors
 from activities.clients.openbao.consistency import read_own_writes
@@ -160,7 +160,7 @@ class OpenBaoConnection:
         raise error_type(
             f"{hint}OpenBao returned {status} for {method} {path}: {text}",
             status,
-            sql=database_errors.number_in(text),
+            sql=database_errors.sql_error_number(text),
             closed=_NOT_ALLOWED in text,
         )
 
@@ -233,7 +233,7 @@ class _FixedTlsAdapter(requests.adapters.HTTPAdapter):
         """Does nothing, because the TLS context controls verification."""
 
 
-def tls(pair: Mapping[str, bytes]) -> ssl.SSLContext:
+def build_tls_context(pair: Mapping[str, bytes]) -> ssl.SSLContext:
     """Returns a context for TLS 1.2 or newer that trusts only `ca.crt` and presents the client certificate."""
     lacking = [key for key in ("ca.crt", "tls.crt", "tls.key") if not pair.get(key)]
     if lacking:
@@ -246,7 +246,7 @@ def tls(pair: Mapping[str, bytes]) -> ssl.SSLContext:
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
         context.load_verify_locations(cadata=_pem(pair, "ca.crt").decode())
-        with nameless(_pem(pair, "tls.crt") + _pem(pair, "tls.key")) as file:
+        with anonymous_file(_pem(pair, "tls.crt") + _pem(pair, "tls.key")) as file:
             context.load_cert_chain(file)
     except (ssl.SSLError, ValueError) as error:
         reason = getattr(error, "reason", None) or type(error).__name__

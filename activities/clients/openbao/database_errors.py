@@ -33,7 +33,7 @@ SILENT = "MariaDB is probably not responding to OpenBao, since OpenBao responded
 """The cause if a request that runs statements has timed out."""
 
 
-def number_in(text: str) -> int:
+def sql_error_number(text: str) -> int:
     """Returns the MariaDB's error number in OpenBao's error, or 0."""
     sql_error = _SQL_ERROR.search(text)
     return int(sql_error[1]) if sql_error else 0

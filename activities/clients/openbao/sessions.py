@@ -52,7 +52,7 @@ class OpenBao:
         busy = OpenBaoError(
             f"OpenBao did not respond in time, and other orders are already waiting for it ({bao.server})"
         )
-        async with slots.using(bao.server, busy):
+        async with slots.use_backend(bao.server, busy):
             opening = _in_thread(self._pool, lambda: self._open(bao, dict(pair), until, limit))
             try:
                 connection = await asyncio.shield(opening)
@@ -66,7 +66,7 @@ class OpenBao:
 
     def _open(self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float) -> OpenBaoConnection:
         # Import this module only when it is needed, because it loads hvac, which is slow to import.
-        from activities.clients.openbao.connection import OpenBaoConnection, tls
+        from activities.clients.openbao.connection import OpenBaoConnection, build_tls_context
 
         try:
             jwt = text_files.token(text_files.read(self._token_file))
@@ -79,7 +79,7 @@ class OpenBao:
                     " operator's ServiceAccount"
                 )
             raise OpenBaoError(text, transient=False) from None
-        connection = OpenBaoConnection(bao, tls(pair), jwt, seconds, until)
+        connection = OpenBaoConnection(bao, build_tls_context(pair), jwt, seconds, until)
         try:
             connection.login(bao.mount)
         except BaseException:

@@ -14,12 +14,14 @@ class UnsupportedProvider(OpenBaoError):
     """The plane's store has no `vault` provider, so OpenBao's address is unknown."""
 
 
-async def bao_of(management: Cluster, ref: Mapping[str, str], namespace: str) -> OpenBaoAddress:
+async def openbao_address_or_default(management: Cluster, ref: Mapping[str, str], namespace: str) -> OpenBaoAddress:
     """Returns OpenBao's address from the plane's store, or CobaltCore's default if the store is missing."""
-    return await stored_bao(management, ref, namespace) or OpenBaoAddress()
+    return await openbao_address_in_store(management, ref, namespace) or OpenBaoAddress()
 
 
-async def stored_bao(management: Cluster, ref: Mapping[str, str], namespace: str) -> OpenBaoAddress | None:
+async def openbao_address_in_store(
+    management: Cluster, ref: Mapping[str, str], namespace: str
+) -> OpenBaoAddress | None:
     """Returns OpenBao's address from the plane's store, or None if the store is missing.
 
     Raises `UnsupportedProvider`.

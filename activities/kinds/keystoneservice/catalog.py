@@ -14,12 +14,12 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ROLE_ASSIGNMENT, KORC_SERVICE
 from workflows.api.orders.keystoneservice import Catalog
 from workflows.keystone.services import same_type
-from workflows.keystone.services.catalog import describe_plain
+from workflows.keystone.services.catalog import describe_regionless_endpoints
 from workflows.keystoneservice import kind, manifests, unsupported
-from workflows.keystoneservice.catalog import decide_catalog, name_other_services
+from workflows.keystoneservice.catalog import decide_catalog, warn_about_other_services
 from workflows.reconcile import unmanaged_children
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Observed, child_of
+from workflows.reconcile.observed import Observed, parse_child
 
 _TYPES = ServiceTypes()
 
@@ -34,7 +34,7 @@ async def provision_catalog(shared: StepContext) -> Decision:
         if catalog is None:
             reading = await ctx.read(projection, CATALOG)
         else:
-            entry = manifests.entry(order, catalog)
+            entry = manifests.catalog_manifests(order, catalog)
             reading = await ctx.read(projection, CATALOG, [(entry.service, entry.probe)])
             await projection.expect_missing(*entry.read_by_name(projection.seen))
 
@@ -48,13 +48,13 @@ async def provision_catalog(shared: StepContext) -> Decision:
 
     on_regions = ""
     if catalog is not None and decision.verdict.status:
-        on_regions = describe_plain(manifests.entry(order, catalog), projection.seen)
-        decision = name_other_services(decision, await _other_services(ctx, catalog, projection.seen))
+        on_regions = describe_regionless_endpoints(manifests.catalog_manifests(order, catalog), projection.seen)
+        decision = warn_about_other_services(decision, await _other_services(ctx, catalog, projection.seen))
         # This check comes last, so that a failure still lets the step reconcile the catalog and release old claims.
         if catalog.registered_limits and (refusal := unsupported.check_limits(await _list_role_assignments(ctx))):
             return replace(decision, verdict=refusal)
     on_unknown_children = unmanaged_children.describe(
-        unmanaged_children.mentions(unsupported.children(ctx.marks, projection.seen))
+        unmanaged_children.mentions(unsupported.unsupported_children(ctx.marks, projection.seen))
     )
     return unmanaged_children.with_remarks(
         decision, unsupported.describe_limits(catalog), on_unknown_children, on_regions
@@ -66,7 +66,7 @@ async def _list_role_assignments(ctx: ServiceContext) -> list[Child]:
         listed = await ctx.management.list(KORC_ROLE_ASSIGNMENT, ctx.plane.namespace, labels=ctx.marks.labels)
     except NotServed:
         return []
-    return [child_of(KORC_ROLE_ASSIGNMENT, raw) for raw in listed["items"]]
+    return [parse_child(KORC_ROLE_ASSIGNMENT, raw) for raw in listed["items"]]
 
 
 async def _other_services(ctx: ServiceContext, catalog: Catalog, seen: Observed) -> list[Child]:
@@ -74,5 +74,5 @@ async def _other_services(ctx: ServiceContext, catalog: Catalog, seen: Observed)
     own = ctx.children.own(KORC_SERVICE, "service", seen)
     # The list is not part of the projection, because no write depends on the children of other orders.
     listed = await ctx.management.list(KORC_SERVICE, ctx.plane.namespace)
-    services = (child_of(KORC_SERVICE, raw) for raw in listed["items"])
+    services = (parse_child(KORC_SERVICE, raw) for raw in listed["items"])
     return same_type.other_services(services, _TYPES.get_all_types(catalog.service_type), own.status.id if own else "")

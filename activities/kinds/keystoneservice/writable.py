@@ -22,7 +22,7 @@ async def check_next_password(ctx: ServiceContext, values: Values, seen: Observe
 async def check_consumer(ctx: ServiceContext, values: Values, seen: Observed) -> str:
     """Tries the write that External Secrets makes to the consumer Secret. `values` are those of the source Secret."""
     delivered = {key: values[key] for key in delivery.delivered_keys(values)}
-    secret = with_values(delivery.fetched_secret(ctx.order, seen), delivered)
+    secret = with_values(delivery.predict_consumer_secret(ctx.order, seen), delivered)
     if is_consumer_foreign(ctx.order, seen):
         return dry_run.describe_foreign(secret)
     if seen.of(secret) is None:

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.sessions import Session
 from activities.kinds.mariadbdatabase.context import DatabaseContext, read_claim
-from activities.kinds.mariadbdatabase.revocation import refuses_statements
+from activities.kinds.mariadbdatabase.revocation import is_sql_forbidden
 from activities.projection.guard import WriteGuard
 from workflows.api.kinds import LEASE
 from workflows.mariadbdatabase import credential, manifests, schema, users
@@ -28,7 +28,7 @@ _SECONDS_FOR_CHECKS = 12.0
 """A step with less time than this skips the checks if it has to request a credential, or it might never get to that."""
 
 
-async def ask_server(ctx: DatabaseContext, seen: Observed, session: Session, user: bytes) -> ServerReport:
+async def check_user_and_schema(ctx: DatabaseContext, seen: Observed, session: Session, user: bytes) -> ServerReport:
     """Checks the delivered user and the schema. A check that fails reports no fault."""
     if ctx.inputs.order.paused or not user:
         return ServerReport()
@@ -63,7 +63,7 @@ async def record_loss_if_missing(ctx: DatabaseContext, guard: WriteGuard, sessio
             ctx.checking_role_name, schema.check_exists_script(ctx.schema_name, ctx.plane.keystone_namespace)
         )
     except OpenBaoError as error:
-        if not refuses_statements(error):
+        if not is_sql_forbidden(error):
             raise
         return
     if not exists:

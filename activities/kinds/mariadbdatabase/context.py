@@ -16,7 +16,7 @@ from activities.clients.errors import ClusterError, NotServed, OpenBaoError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
 from activities.clients.openbao.sessions import Session
-from activities.clients.openbao.stores import UnsupportedProvider, bao_of, stored_bao
+from activities.clients.openbao.stores import UnsupportedProvider, openbao_address_in_store, openbao_address_or_default
 from activities.delivery.stores import store_fault
 from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
@@ -31,7 +31,7 @@ from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.mariadbdatabase.removal import SchemaClaim
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.payloads import START_TO_CLOSE, STEP_DEADLINE
-from workflows.reconcile.times import parsed
+from workflows.reconcile.times import parse_rfc3339
 from workflows.reconcile.verdict import WAIT_SECONDS, not_ready
 
 _log = logging.getLogger(__name__)
@@ -131,7 +131,7 @@ async def find_openbao(ctx: DatabaseContext) -> OpenBaoAddress | None:
     if ctx.inputs.plane is not None:
         store_ref = ctx.plane.store_ref
         with suppress(UnsupportedProvider):
-            if bao := await stored_bao(ctx.management, store_ref, namespace):
+            if bao := await openbao_address_in_store(ctx.management, store_ref, namespace):
                 return bao
 
     name = manifests.credentials_name(ctx.inputs.ref)
@@ -139,20 +139,20 @@ async def find_openbao(ctx: DatabaseContext) -> OpenBaoAddress | None:
     if generator is not None:
         return OpenBaoAddress.of(VaultProvider.model_validate(generator["spec"]["provider"]))
     try:
-        return await bao_of(ctx.management, store_ref, namespace)
+        return await openbao_address_or_default(ctx.management, store_ref, namespace)
     except UnsupportedProvider:
         return None
 
 
 @asynccontextmanager
-async def naming_missing_store(ctx: DatabaseContext) -> AsyncIterator[None]:
+async def explain_missing_store(ctx: DatabaseContext) -> AsyncIterator[None]:
     """Names the plane's missing secret store in an `OpenBaoError`, if OpenBao's default address has not answered."""
     try:
         yield
     except OpenBaoError as error:
         namespace = ctx.plane.namespace
         default_is_silent = not error.status and ctx.bao == OpenBaoAddress()
-        if default_is_silent and not await stored_bao(ctx.management, ctx.plane.store_ref, namespace):
+        if default_is_silent and not await openbao_address_in_store(ctx.management, ctx.plane.store_ref, namespace):
             advice = "create it"
             if ctx.plane.has_default_store:
                 advice += f" with `c5c3-orders openbao setup-eso-tenant {namespace} {STORE_OPTIONS}`"
@@ -219,9 +219,9 @@ def recorded_mariadb_name(ctx: DatabaseContext) -> str:
     return str(ctx.journal.result(MARIADB_NAME) or "") if ctx.journal else ""
 
 
-async def read_client(ctx: DatabaseContext) -> dict[str, bytes]:
+async def read_client_certificate(ctx: DatabaseContext) -> dict[str, bytes]:
     """Returns the data of the Secret with the client certificate for OpenBao. It is empty if the Secret is missing."""
-    return decoded(await ctx.read_once(ctx.management, SECRET, ctx.inputs.order.plane_namespace, CLIENT))
+    return decode_secret_data(await ctx.read_once(ctx.management, SECRET, ctx.inputs.order.plane_namespace, CLIENT))
 
 
 def is_issued(client: dict[str, bytes]) -> bool:
@@ -241,11 +241,11 @@ async def read_claim(ctx: DatabaseContext, name: str, *, cached: bool = False) -
         holder=lease["spec"].get("holderIdentity") or "",
         key=labels.get(manifests.SCHEMA_KEY, ""),
         retained=labels.keys().isdisjoint(ctx.marks.labels),
-        lost_at=parsed(lost_at) if loser == ctx.inputs.order.uid else None,
+        lost_at=parse_rfc3339(lost_at) if loser == ctx.inputs.order.uid else None,
     )
 
 
-def decoded(secret: Object | None) -> dict[str, bytes]:
+def decode_secret_data(secret: Object | None) -> dict[str, bytes]:
     """Returns the Secret's data without its base64 encoding. It is empty for a missing Secret."""
     data = secret.get("data") if secret else None
     return {key: b64decode(value) for key, value in (data or {}).items()}

@@ -13,7 +13,7 @@ from activities.kinds.mariadbdatabase.context import (
     find_openbao,
     keystone_cluster,
     open_session,
-    read_client,
+    read_client_certificate,
 )
 from activities.kinds.mariadbdatabase.revocation import (
     RevocationResult,
@@ -28,7 +28,14 @@ from activities.step.functions import implements
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.lockout import Lockout
 from workflows.api.openbao import CLIENT
-from workflows.children.progress import LockoutProgress, done, impossible, nothing_to_do, of_removal, pending
+from workflows.children.progress import (
+    LockoutProgress,
+    access_done,
+    access_pending,
+    access_unchangeable,
+    nothing_to_do,
+    progress_from_removal,
+)
 from workflows.children.removal import decide_removal
 from workflows.mariadbdatabase import kind, manifests, removal, users
 
@@ -48,8 +55,8 @@ async def drop_users(shared: StepContext, lockout: Lockout) -> LockoutProgress:
         if lockout.undo:
             command = f"c5c3-orders rotate --now {ctx.inputs.ref.workflow_id}"
             message = f"The database users may not have been dropped; revoke them with `{command}`. OpenBao: {error}"
-            return impossible(_WHAT, message)
-        return pending(_WHAT, f"OpenBao cannot drop the database users: {error}")
+            return access_unchangeable(_WHAT, message)
+        return access_pending(_WHAT, f"OpenBao cannot drop the database users: {error}")
     if lockout.undo and not progress.linger:
         # No revocation is pending, and the order's next reconciliation restores its access.
         return nothing_to_do()
@@ -74,20 +81,20 @@ async def _drop_users(ctx: DatabaseContext) -> LockoutProgress:
         schema_name = record.schema_name if record else await _declared_schema(ctx)
         own = await own_users(ctx, schema_name, ctx.plane.keystone_namespace)
         servers = await ReplicatedServers.read(ctx)
-        async with open_session(ctx, bao, await read_client(ctx)) as session:
+        async with open_session(ctx, bao, await read_client_certificate(ctx)) as session:
             end = await confirm_end(ctx, session, own)
             if end is RevocationResult.LOGINS_LEFT:
                 remedy = users.describe_lock(own.schema, own.delivered)
-                return impossible(
+                return access_unchangeable(
                     _WHAT, f"OpenBao has no lease for some of the database users, so it cannot revoke them. {remedy}."
                 )
             remark = await confirm_servers(session, own, servers, end)
         if not could_fetch:
-            return done(_WHAT, remark)
+            return access_done(_WHAT, remark)
         removing = await projection.drive(lambda seen: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, seen))
     # Revoke again, because a fetch by External Secrets that was in progress may have just created another user.
     await remove_role(ctx, bao)
-    return of_removal(_WHAT, removing, remark)
+    return progress_from_removal(_WHAT, removing, remark)
 
 
 def _without_openbao(
@@ -96,11 +103,11 @@ def _without_openbao(
     """Reports on the order's users while the plane has no login for OpenBao."""
     cause = f"OpenBao cannot be reached without the ControlPlane's secret store and Secret {namespace}/{CLIENT}."
     if has_children:
-        return pending(_WHAT, cause)
+        return access_pending(_WHAT, cause)
     if record is None:
         return nothing_to_do()
     remedy = users.describe_lock(record.schema_name)
-    return impossible(_WHAT, f"The order was deleted without revoking its database users. {cause} {remedy}.")
+    return access_unchangeable(_WHAT, f"The order was deleted without revoking its database users. {cause} {remedy}.")
 
 
 async def _declared_schema(ctx: DatabaseContext) -> str:

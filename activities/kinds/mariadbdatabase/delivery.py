@@ -12,7 +12,7 @@ from dataclasses import replace
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
-from activities.kinds.mariadbdatabase.context import DatabaseContext, cluster_unavailable, decoded
+from activities.kinds.mariadbdatabase.context import DatabaseContext, cluster_unavailable, decode_secret_data
 from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
 from activities.step.functions import implements
@@ -22,7 +22,7 @@ from workflows.delivery.address import Address
 from workflows.mariadbdatabase import delivery, kind, manifests, reasons
 from workflows.mariadbdatabase.delivery import SecretContent
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import ObjectKey, child_of, fingerprint, mention
+from workflows.reconcile.observed import ObjectKey, fingerprint, mention, parse_child
 
 _log = logging.getLogger(__name__)
 
@@ -37,7 +37,7 @@ async def deliver_database(shared: StepContext) -> Decision:
     try:
         to = delivery.address(ctx.order, await _read_server(ctx))
         if to is None:
-            return delivery.no_address(ctx.order)
+            return delivery.report_missing_address(ctx.order)
         ca = await _read_ca(ctx)
     except (UnregisteredCluster, BadKubeconfig) as error:
         return cluster_unavailable(reasons.DELIVERY_READY, ctx.plane, error)
@@ -47,14 +47,14 @@ async def deliver_database(shared: StepContext) -> Decision:
         ctx.read_once(ctx.management, SECRET, ctx.plane.namespace, name),
         ctx.read_once(ctx.management, EXTERNAL_SECRET, ctx.plane.namespace, name),
     )
-    values = _secret_data(ctx, to, decoded(credential), ca)
+    values = _secret_data(ctx, to, decode_secret_data(credential), ca)
     fingerprints = {key: fingerprint(value) for key, value in values.items()}
     return await _deliver(ctx, SecretContent(to, fingerprints, _refresh_time(external_secret)), values)
 
 
 async def _deliver(ctx: DatabaseContext, content: SecretContent, values: dict[str, bytes]) -> Decision:
     order = ctx.order
-    secret = manifests.delivered(order)
+    secret = manifests.delivered_secret_manifest(order)
 
     def fill(body: Object) -> Object:
         return {**body, "data": {key: b64encode(value).decode() for key, value in values.items()}}
@@ -101,7 +101,7 @@ async def _read_server(ctx: DatabaseContext) -> Child | None:
     raw = await ctx.read_once(keystone, *ObjectKey.of(server))
     if raw is None:
         raise ClusterError(f"reading {mention(server)}", 404, "NotFound", "so its address is unknown")
-    return child_of(MARIADB, raw)
+    return parse_child(MARIADB, raw)
 
 
 async def _read_ca(ctx: DatabaseContext) -> bytes | None:
@@ -113,7 +113,7 @@ async def _read_ca(ctx: DatabaseContext) -> bytes | None:
         return b""
     keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
     secret = await keystone.get(SECRET, ctx.plane.keystone_namespace, name)
-    return decoded(secret).get(delivery.CA, b"")
+    return decode_secret_data(secret).get(delivery.CA, b"")
 
 
 async def _await_refresh_time(ctx: DatabaseContext, guard: WriteGuard, refresh_time: str) -> str:
@@ -134,7 +134,7 @@ async def _await_refresh_time(ctx: DatabaseContext, guard: WriteGuard, refresh_t
 
 
 def _refresh_time(external_secret: Object | None) -> str:
-    return child_of(EXTERNAL_SECRET, external_secret).status.refresh_time if external_secret else ""
+    return parse_child(EXTERNAL_SECRET, external_secret).status.refresh_time if external_secret else ""
 
 
 def _username_fingerprint(secret: Child | None) -> str:

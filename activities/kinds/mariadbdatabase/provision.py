@@ -17,14 +17,14 @@ from activities.clients.errors import ClusterError, OpenBaoError
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
 from activities.clients.openbao.sessions import Session
-from activities.clients.openbao.stores import bao_of
+from activities.clients.openbao.stores import openbao_address_or_default
 from activities.kinds.mariadbdatabase import checks
 from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
     cluster_unavailable,
-    decoded,
+    decode_secret_data,
+    explain_missing_store,
     is_issued,
-    naming_missing_store,
     open_session,
     read_claim,
     reissuing_untrusted_certificate,
@@ -86,8 +86,8 @@ async def provision_database(shared: StepContext) -> Decision:
         return cluster_unavailable(reasons.DATABASE_READY, ctx.plane, error)
     async with ctx.projection_over({MARIADB: keystone, DATABASE: keystone}) as projection:
         await _read_server(ctx, projection, keystone)
-        if removal.decide_rescue(ctx.marks, projection.seen).writes:
-            await projection.drive(lambda seen: removal.decide_rescue(ctx.marks, seen))
+        if removal.protect_schema_from_drop(ctx.marks, projection.seen).writes:
+            await projection.drive(lambda seen: removal.protect_schema_from_drop(ctx.marks, seen))
         decision = provision.check_server_and_name(ctx.order, projection.seen)
         if decision is None:
             decision = await _provision(ctx, projection)
@@ -136,7 +136,7 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
         if must_revoke:
             report = ServerReport(connections_left=await ctx.once("revoke all", partial(_revoke_all, ctx, session)))
         else:
-            report = await checks.ask_server(ctx, projection.seen, session, inputs.user)
+            report = await checks.check_user_and_schema(ctx, projection.seen, session, inputs.user)
     decision = await _fetch_credential(ctx, projection, replace(report, lost_at=await checks.schema_lost_at(ctx)))
     await ctx.discard_journal()
     return decision
@@ -195,21 +195,21 @@ async def _read_plane_namespace(ctx: DatabaseContext, projection: Projection) ->
         ctx.management.get(SECRET, namespace, CLIENT),
         ctx.read_once(ctx.management, SECRET, namespace, name),
         ctx.read_once(ctx.management, EXTERNAL_SECRET, namespace, name),
-        bao_of(ctx.management, ctx.plane.store_ref, namespace),
+        openbao_address_or_default(ctx.management, ctx.plane.store_ref, namespace),
         projection.get(database_engine.certificate(namespace), manifests.generator(order)),
     )
     projection.take(SECRET, client_secret)
     projection.take(SECRET, fetched_secret)
     projection.take(EXTERNAL_SECRET, external_secret)
 
-    client = decoded(client_secret)
+    client = decode_secret_data(client_secret)
     if not credential.has_fetched(order, projection.seen):
         await projection.get(manifests.service_account(namespace))
     if not is_issued(client):
         projection.follow_secret(namespace, CLIENT)
     if not credential.has_login(order, projection.seen):
         projection.follow_secret(namespace, name)
-    return _OpenBaoInputs(bao, client, decoded(fetched_secret).get("username", b""))
+    return _OpenBaoInputs(bao, client, decode_secret_data(fetched_secret).get("username", b""))
 
 
 # -- OpenBao -----------------------------------------------------------------------------------------------------------
@@ -219,9 +219,9 @@ async def _read_plane_namespace(ctx: DatabaseContext, projection: Projection) ->
 async def _session(ctx: DatabaseContext, client: dict[str, bytes]) -> AsyncIterator[Session]:
     if not is_issued(client):
         # Read the client certificate again, because cert-manager has issued it while this step was waiting.
-        client = decoded(await ctx.management.get(SECRET, ctx.plane.namespace, CLIENT))
+        client = decode_secret_data(await ctx.management.get(SECRET, ctx.plane.namespace, CLIENT))
     async with (
-        naming_missing_store(ctx),
+        explain_missing_store(ctx),
         reissuing_untrusted_certificate(ctx),
         open_session(ctx, ctx.bao, client) as session,
     ):
@@ -244,7 +244,7 @@ async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, 
 
     claim = await read_claim(ctx, manifests.claim(order))
     if claim is not None and claim.holder != order.ref.workflow_id:
-        return provision.name_taken(order)
+        return provision.reject_taken_name(order)
     if was_served:
         return None
     if claim is not None and not has_database:
@@ -276,7 +276,7 @@ async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, 
             await session.revoke(order.role_name)
             is_ours = await session.run(order.claiming_role_name, create)
             if not is_ours:
-                return provision.users_are_left(order)
+                return provision.reject_leftover_users(order)
         if has_database and not is_ours:
             # mariadb-operator may have created the schema for the restored Database, without the key.
             is_ours = await session.run(
@@ -285,11 +285,11 @@ async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, 
     except OpenBaoError as error:
         if not error.closed:
             raise
-        return provision.not_onboarded(str(error))
+        return provision.wait_for_onboarding(str(error))
     # Reject only a new order. An order that has had an OpenBao role already uses the schema, even
     # if the key is missing.
     if order.new and not is_ours:
-        return provision.foreign_schema(order, key)
+        return provision.reject_foreign_schema(order, key)
     return None
 
 
@@ -318,7 +318,7 @@ async def _write_role(ctx: DatabaseContext, session: Session, stored: Role | Non
 def _report_unwritten_role(ctx: DatabaseContext) -> Decision:
     """Ends a read-only check that cannot confirm the role, and has the order reconciled."""
     ctx.note_skipped_write()
-    return provision.role_unwritten(ctx.order)
+    return provision.wait_for_openbao_role(ctx.order)
 
 
 async def _revoke_all(ctx: DatabaseContext, session: Session) -> str:
@@ -345,6 +345,6 @@ async def _revoke_all(ctx: DatabaseContext, session: Session) -> str:
 def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Observed) -> None:
     """Logs the schema's owner for the platform team. The condition must not name it, because it is another tenant."""
     if ctx.guard is not None and decision.verdict.reason == reasons.COLLISION:
-        owner = provision.taken_by(ctx.order, seen) or "the server"
+        owner = provision.other_schema_owner(ctx.order, seen) or "the server"
         details = {**ctx.log, "takenBy": owner, "schema": ctx.order.schema_name}
         _log.info("the database an order names is taken on the shared MariaDB", extra=details)

@@ -13,10 +13,10 @@ from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
     open_session,
     read_claim,
-    read_client,
+    read_client_certificate,
     recorded_mariadb_name,
 )
-from activities.kinds.mariadbdatabase.revocation import refuses_statements
+from activities.kinds.mariadbdatabase.revocation import is_sql_forbidden
 from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection import claims
 from activities.projection.guard import WriteGuard
@@ -77,7 +77,7 @@ async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Observed) ->
         claim_name=claim_name,
         key=claim.key if claim else "",
         had_database=had_database,
-        fate=removal.decide_fate(ctx.inputs.ref, order, claim),
+        fate=removal.decide_schema_disposition(ctx.inputs.ref, order, claim),
         servers=await ReplicatedServers.read(ctx),
     )
 
@@ -94,7 +94,7 @@ async def drop_schema(ctx: DatabaseContext, bao: OpenBaoAddress | None, leaving:
     if bao is None:
         _log.warning("schema not dropped because its owner cannot be checked without OpenBao", extra=_log_fields(ctx))
         return SchemaDisposition.KEPT
-    client = await read_client(ctx)
+    client = await read_client_certificate(ctx)
     async with open_session(ctx, bao, client) as session:
         return await _drop(ctx, session, leaving)
 
@@ -126,7 +126,7 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: SchemaRemoval) 
         # After a manual drop, mariadb-operator creates the schema again, without the order's key as its comment.
         dropped = await run("drop if empty", schema.drop_recreated_script(name, leaving.namespace))
     if dropped and leaving.had_database:
-        await free_name(ctx, session, leaving)
+        await clean_up_dropped_schema(ctx, session, leaving)
     if dropped:
         _log.info("schema dropped", extra=_log_fields(ctx))
     elif leaving.had_database:
@@ -136,7 +136,7 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: SchemaRemoval) 
     return SchemaDisposition.RELEASED
 
 
-async def free_name(ctx: DatabaseContext, session: Session, leaving: SchemaRemoval) -> None:
+async def clean_up_dropped_schema(ctx: DatabaseContext, session: Session, leaving: SchemaRemoval) -> None:
     """Drops the locked users of a schema that is gone, and stops an event that has started just before the drop.
 
     A rejected statement does not block the deletion, because the same cleanup runs before the next schema of this name
@@ -147,7 +147,7 @@ async def free_name(ctx: DatabaseContext, session: Session, leaving: SchemaRemov
         cleanup = schema.cleanup_script(ctx.schema_name, leaving.namespace)
         await ctx.once("free the name", partial(session.run, ctx.checking_role_name, cleanup))
     except OpenBaoError as error:
-        if not refuses_statements(error):
+        if not is_sql_forbidden(error):
             raise
 
 

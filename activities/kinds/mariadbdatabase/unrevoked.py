@@ -13,7 +13,7 @@ from activities.kinds.mariadbdatabase.context import DatabaseContext
 from activities.projection.guard import WriteGuard
 from workflows.api.kinds import LEASE
 from workflows.mariadbdatabase import manifests
-from workflows.reconcile.times import parsed, rfc3339
+from workflows.reconcile.times import parse_rfc3339, rfc3339
 
 _SCHEMA = "c5c3.io/unrevoked-schema"
 _MISSING_SINCE = "c5c3.io/certificate-missing-since"
@@ -33,7 +33,7 @@ async def read(ctx: DatabaseContext) -> UnrevokedUsersRecord | None:
     if lease is None:
         return None
     annotations = lease["metadata"].get("annotations") or {}
-    since = parsed(annotations.get(_MISSING_SINCE, ""))
+    since = parse_rfc3339(annotations.get(_MISSING_SINCE, ""))
     return UnrevokedUsersRecord(lease["metadata"]["uid"], annotations.get(_SCHEMA, ""), since)
 
 

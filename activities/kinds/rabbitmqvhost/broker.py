@@ -18,15 +18,15 @@ from workflows.rabbitmqvhost.bus import BrokerReport, LoginResult, LoginState
 from workflows.rabbitmqvhost.cluster import MANAGEMENT_URL, BrokerCluster
 from workflows.rabbitmqvhost.delivery import CA
 from workflows.rabbitmqvhost.topology import PASSWORD, RIGHTS, USER, Topology
-from workflows.reconcile.concurrency import side_by_side
-from workflows.reconcile.observed import Observed, child_of
+from workflows.reconcile.concurrency import run_concurrently
+from workflows.reconcile.observed import Observed, parse_child
 
 _MOST_SKIPPED = 20
 """How many generations may be skipped because foreign users have their names."""
 _ONLY_PASSWORD = "That is not supported, because an order delivers only a password."  # noqa: S105
 
 
-class NoBroker(Exception):
+class BrokerLookupError(Exception):
     """Raised if the broker cannot be queried. The error's text is used as a condition message.
 
     gone  the RabbitmqCluster does not exist
@@ -99,7 +99,7 @@ class Broker:
 
         `tls` is True if the delivered address uses TLS.
         """
-        results = await side_by_side(*(self._test_credential(ctx, topology, number, tls=tls) for number in numbers))
+        results = await run_concurrently(*(self._test_credential(ctx, topology, number, tls=tls) for number in numbers))
         return {number: login for number, login in zip(numbers, results, strict=True) if login is not None}
 
     async def _test_credential(
@@ -173,7 +173,7 @@ def _classify_rejection(refusal: rabbitmq.BrokerLoginRejected) -> LoginState:
 
 
 async def _vhost_and_users(api: rabbitmq.ManagementClient, topology: Topology, seen: Observed) -> BrokerReport:
-    vhost, permissions = await side_by_side(
+    vhost, permissions = await run_concurrently(
         api.get("vhosts", topology.vhost_name, columns="tags,metadata,protected_from_deletion"),
         api.get("vhosts", topology.vhost_name, "permissions", columns="user,configure,write,read"),
     )
@@ -239,21 +239,24 @@ async def _with_foreign_users(
 
 
 async def find(management: Cluster, namespace: str, name: str) -> Broker:
-    """Reads the RabbitmqCluster with this name in the ControlPlane's namespace, and its Secrets. Raises `NoBroker`."""
+    """Reads the RabbitmqCluster with this name in the ControlPlane's namespace, and its Secrets.
+
+    Raises `BrokerLookupError`.
+    """
     named = f"RabbitmqCluster {namespace}/{name}"
     raw = await _read_cluster(management, namespace, name)
     if raw is None:
-        raise NoBroker(f"{named} does not exist.", gone=True)
-    live = child_of(RABBITMQ_CLUSTER, raw)
+        raise BrokerLookupError(f"{named} does not exist.", gone=True)
+    live = parse_child(RABBITMQ_CLUSTER, raw)
     if cluster.admin_is_in_vault(live.spec):
         message = (
             f"{named} has its default user in Vault (spec.secretBackend.vault.defaultUserPath), which is not"
             " supported. Copy the user into a Secret, and reference it in spec.secretBackend.externalSecret instead."
         )
-        raise NoBroker(message, reason=reasons.NOT_SUPPORTED)
+        raise BrokerLookupError(message, reason=reasons.NOT_SUPPORTED)
     admin_name = cluster.admin_secret(raw.get("status") or {})
     if not admin_name:
-        raise NoBroker(f"{named} does not report a Secret in status.binding yet.")
+        raise BrokerLookupError(f"{named} does not report a Secret in status.binding yet.")
 
     own_name, clients_name = cluster.tls_secrets(live.spec)
     secret_names = {admin_name, own_name, clients_name} - {""}
@@ -261,11 +264,13 @@ async def find(management: Cluster, namespace: str, name: str) -> Broker:
     admin = secrets[admin_name]
     login = (text_of(admin, "username"), text_of(admin, "password"))
     if not all(login):
-        raise NoBroker(f"Secret {namespace}/{admin_name} of {named} is missing, or lacks username or password.")
+        raise BrokerLookupError(
+            f"Secret {namespace}/{admin_name} of {named} is missing, or lacks username or password."
+        )
 
     certificate = certificate_in(secrets.get(own_name), secrets.get(clients_name))
     bus = BrokerCluster(
-        live, cluster.service_of(live, text_of(admin, "host"), text_of(admin, "port")), certificate.names
+        live, cluster.broker_address(live, text_of(admin, "host"), text_of(admin, "port")), certificate.names
     )
     # A missing TLS Secret does not raise, because connections without TLS still work. `missing_secret` reports it.
     needed = [own_name]

@@ -16,7 +16,7 @@ from activities.step.context import StepContext
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, SECRET
 from workflows.api.meta import Meta
-from workflows.children.manifests import Manifests, generation
+from workflows.children.manifests import Manifests, parse_generation
 from workflows.rabbitmqvhost import bus
 from workflows.rabbitmqvhost.bus import BrokerReport
 from workflows.rabbitmqvhost.topology import KINDS, Topology, cluster_of
@@ -99,5 +99,5 @@ def _manifests(ctx: StepContext) -> Manifests:
 def _fill_user_secret(topology: Topology, body: Object) -> Object:
     if body["kind"] != SECRET:
         return body
-    number = generation(body["metadata"]["name"].rpartition("-v")[2])
+    number = parse_generation(body["metadata"]["name"].rpartition("-v")[2])
     return with_values(body, {"username": topology.user_name(number), "password": passwords.new()})

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from activities.kinds.rabbitmqvhost import children
-from activities.kinds.rabbitmqvhost.removal import end_users
+from activities.kinds.rabbitmqvhost.removal import delete_broker_users
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST
 from workflows.api.lockout import Lockout
-from workflows.children.manifests import revoking_all
-from workflows.children.progress import LockoutProgress, nothing_to_do, of_removal
+from workflows.children.manifests import revoke_all_generations
+from workflows.children.progress import LockoutProgress, nothing_to_do, progress_from_removal
 from workflows.rabbitmqvhost import kind
 from workflows.rabbitmqvhost.topology import USER
 from workflows.reconcile.observed import Observed
@@ -24,9 +24,11 @@ async def cut_off_users(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
 
     def record_request(seen: Observed) -> LockoutProgress:
         vhost = ctx.children.own(BROKER_VHOST, "vhost", seen)
-        return LockoutProgress(writes=revoking_all(vhost, ctx.children.generations(BROKER_USER, USER, seen)))
+        return LockoutProgress(writes=revoke_all_generations(vhost, ctx.children.generations(BROKER_USER, USER, seen)))
 
     async with await children.projection_of(ctx) as projection:
         topology = await children.read(ctx, projection)
         await projection.drive(record_request)
-    return of_removal(f"users of vhost {topology.vhost_name}", await end_users(ctx, drops_vhost=False))
+    return progress_from_removal(
+        f"users of vhost {topology.vhost_name}", await delete_broker_users(ctx, drops_vhost=False)
+    )

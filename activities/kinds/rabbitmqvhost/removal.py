@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from activities.kinds.rabbitmqvhost import broker, children
-from activities.kinds.rabbitmqvhost.broker import NoBroker
+from activities.kinds.rabbitmqvhost.broker import BrokerLookupError
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
@@ -32,10 +32,10 @@ _TRACELESS_WAIT = timedelta(minutes=5)
 
 @implements(kind.REMOVE_USERS)
 async def remove_users(ctx: StepContext) -> RemovalDecision:
-    return await end_users(ctx, drops_vhost=_drops_vhost(ctx))
+    return await delete_broker_users(ctx, drops_vhost=_drops_vhost(ctx))
 
 
-async def end_users(ctx: StepContext, *, drops_vhost: bool) -> RemovalDecision:
+async def delete_broker_users(ctx: StepContext, *, drops_vhost: bool) -> RemovalDecision:
     """Removes all users of the order, and waits until all replicas of the broker are ready."""
 
     def decide(topology: Topology, answers: BrokerReport | None, seen: Observed) -> RemovalDecision:
@@ -101,7 +101,7 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
 
         try:
             rabbit = await broker.find(ctx.management, ctx.inputs.order.plane_namespace, topology.cluster)
-        except NoBroker as error:
+        except BrokerLookupError as error:
             if error.gone or ctx.plane_is_gone:
                 return await _remove_unchecked(ctx, projection, topology, decide)
             return unanswered(str(error), can_pass=error.reason != reasons.NOT_SUPPORTED)
@@ -118,7 +118,7 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
             # that an order has used it.
             had_users = TAG in (answers.tags or ()) or (has_trace and answers.tags is not None)
             if needs_all_replicas and had_users and not removing.left:
-                return replace(removing, left=removal.describe_unclosed(rabbit.bus))
+                return replace(removing, left=removal.describe_open_connections(rabbit.bus))
             return removing
 
         return await children.converge(

@@ -8,13 +8,13 @@ from activities.delivery import stores
 from activities.delivery.backup import deliver, read_value
 from activities.delivery.rotation import request_generation
 from activities.kinds.rabbitmqvhost import broker, children
-from activities.kinds.rabbitmqvhost.broker import Broker, NoBroker
+from activities.kinds.rabbitmqvhost.broker import Broker, BrokerLookupError
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.kinds import BROKER_VHOST
-from workflows.api.orders.rabbitmqvhost import RabbitMQVhostSpec, users_in
-from workflows.children.manifests import revoked
+from workflows.api.orders.rabbitmqvhost import RabbitMQVhostSpec, users_from_status
+from workflows.children.manifests import read_revoked_generation
 from workflows.children.removal import decide_removal
 from workflows.delivery.backup import DELIVERY_READY
 from workflows.delivery.secret import delivered_reference
@@ -23,7 +23,7 @@ from workflows.rabbitmqvhost.bus import BrokerReport
 from workflows.rabbitmqvhost.topology import PASSWORD, PERMISSIONS, USERS, VHOSTS, Topology, cluster_of
 from workflows.rabbitmqvhost.users import UserGenerations, UserTerms
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Observed, child_of
+from workflows.reconcile.observed import Observed, parse_child
 from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
 
 
@@ -31,12 +31,12 @@ from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
 async def provision_vhost(ctx: StepContext) -> Decision:
     """Makes the vhost, and makes, switches and removes generations of its user."""
     if ctx.options.backup:
-        await stores.release_or_wake(ctx, ctx.plane.namespace)
+        await stores.help_store_recover(ctx, ctx.plane.namespace)
     async with await children.projection_of(ctx) as projection:
         topology = await children.read(ctx, projection)
         try:
             rabbit = await broker.find(ctx.management, ctx.plane.namespace, topology.cluster)
-        except NoBroker as error:
+        except BrokerLookupError as error:
             if error.gone and topology.cluster != bus.cluster_name(ctx.plane):
                 return await _move_to_new_broker(ctx, projection, str(error))
             return Decision(verdict=not_ready(reasons.VHOST_READY, error.reason, str(error)))
@@ -52,21 +52,21 @@ async def deliver_vhost(ctx: StepContext) -> Decision:
     """Delivers the live generation, with the address that the order's cluster reaches."""
     ref = ctx.inputs.ref
     raw = await ctx.management.get(BROKER_VHOST, ctx.plane.namespace, ctx.children.name("vhost"))
-    vhost = child_of(BROKER_VHOST, raw) if raw else None
+    vhost = parse_child(BROKER_VHOST, raw) if raw else None
     topology = Topology(ctx.children, cluster_of(vhost) if vhost else bus.cluster_name(ctx.plane))
     try:
         rabbit = await broker.find(ctx.management, ctx.plane.namespace, topology.cluster)
-    except NoBroker as error:
+    except BrokerLookupError as error:
         return Decision(verdict=not_ready(DELIVERY_READY, error.reason, str(error)))
     to = delivery.address(ref, ctx.plane, rabbit.bus)
     if to is None:
-        return Decision(verdict=delivery.no_address(ref, ctx.plane, rabbit.bus))
+        return Decision(verdict=delivery.report_missing_address(ref, ctx.plane, rabbit.bus))
     tls = delivery.has_tls(ref, ctx.plane, rabbit.bus)
     # Wait for the missing TLS Secret, because delivering now would remove the CA from the order's working Secret.
     if tls and rabbit.missing_secret:
         return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_ADMIN, rabbit.missing_secret))
 
-    users = users_in(ctx.inputs.order.status)
+    users = users_from_status(ctx.inputs.order.status)
     number = users.generation or 0
     password = await read_value(ctx, ctx.children, f"{PASSWORD}{number}", "password")
     if not password:
@@ -76,13 +76,13 @@ async def deliver_vhost(ctx: StepContext) -> Decision:
         )
         return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_PASSWORD, message, REFRESH_SECONDS))
 
-    values = delivery.values(to, topology.vhost_name, topology.user_name(number), password, tls=tls)
+    values = delivery.secret_values(to, topology.vhost_name, topology.user_name(number), password, tls=tls)
     additional = {}
     if tls and rabbit.certificate.authority:
         additional[delivery.CA] = rabbit.certificate.authority
     # After `rotate --now`, do not wait for the backup, because the leaked user stays valid until
     # its successor is delivered.
-    is_revoking = (users.revoked_generation or 0) < revoked(vhost)
+    is_revoking = (users.revoked_generation or 0) < read_revoked_generation(vhost)
     decision = await deliver(ctx, delivery.LAYOUT, values, additional, users.last_rotation if is_revoking else None)
     if not decision.verdict.status:
         return decision
@@ -111,7 +111,7 @@ async def _check_new_order(ctx: StepContext, rabbit: Broker) -> Decision | None:
 async def _provision(ctx: StepContext, projection: Projection, topology: Topology, rabbit: Broker) -> Decision:
     order = ctx.inputs.order
     spec = RabbitMQVhostSpec.model_validate(order.spec)
-    status = users_in(order.status)
+    status = users_from_status(order.status)
     tls = delivery.has_tls(ctx.inputs.ref, ctx.plane, rabbit.bus)
     terms = UserTerms(
         children=ctx.children,

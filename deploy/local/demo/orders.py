@@ -16,7 +16,7 @@ from deploy.local.api import ApiError
 from deploy.local.part import PartError, Stack
 from deploy.local.parts.operator import TARGET
 from worker.cli.listing.table import Table
-from workflows.reconcile.naming import child_prefix, order_named
+from workflows.reconcile.naming import child_prefix, order_from_labels
 from workflows.reconcile.order import OrderRef
 
 SAMPLES = Path(__file__).parents[2] / "samples"
@@ -79,7 +79,7 @@ class Sample:
 
     def owns(self, child: dict[str, Any]) -> bool:
         labels = child["metadata"].get("labels") or {}
-        return order_named(self.kind, labels, at_home=self.kind == "KeystoneService") == self.ref
+        return order_from_labels(self.kind, labels, at_home=self.kind == "KeystoneService") == self.ref
 
     async def place(self, here: Stack, body: dict[str, Any] | None = None) -> None:
         """Applies the sample, or `body` in its place."""

@@ -37,7 +37,7 @@ async def test_doctor_reports_which_component_versions_are_supported_unsupported
             made = await world.admin.create(kind, workload(namespace, name, images, replicas))
             cleanup.push_async_callback(world.admin.delete, kind, namespace, name, made["metadata"]["uid"])
         output = await run(world.stack, "doctor", "-o", "json")
-        assert await versions.of_workloads(world.clusters.management) == [], "the product may not list workloads"
+        assert await versions.check_workloads(world.clusters.management) == [], "the product may not list workloads"
 
     found = {each["text"]: each["state"] for each in output.json["checks"] if each["area"] == "versions"}
     (temporal,) = [text for text in found if text.startswith("Temporal 1.")]

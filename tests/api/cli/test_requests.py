@@ -100,7 +100,7 @@ async def test_explain_shows_a_run_only_if_it_belongs_to_the_orders_uid(world: W
             for named in (set(), {"temporal_address"}):
                 settings = CommandLineSettings.model_construct(named, temporal_address=address)
                 async with CliClients(REGISTRY, settings, login, None) as reach:
-                    found = await explain.explained(reach, ref)
+                    found = await explain.build_report(reach, ref)
                 assert (found.run is not None, found.unserved) == (is_shown, False)
                 assert bool(found.problems) == (bool(named) and not is_shown)
             await run.terminate()

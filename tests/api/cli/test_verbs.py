@@ -217,7 +217,7 @@ async def test_explain_gives_a_tenant_at_most_one_note_about_parts_that_it_canno
         for given, notes in (({"temporal_address"}, 1), (set(), 0)):
             settings = CommandLineSettings.model_construct(given, temporal_address=address)
             async with CliClients(REGISTRY, settings, login, None) as reach:
-                found = await explain.explained(reach, ref)
+                found = await explain.build_report(reach, ref)
             assert (found.failed, len(found.problems)) == ((), notes)
 
 

@@ -219,7 +219,7 @@ async def test_commands_in_a_control_planes_status_make_it_ready_again(real_stac
 
     # The stack has only one Keystone, so the record is changed to name another.
     lease = ("management", LEASES, OWN.namespace, f"{OWN.name}-{probed_login.SUFFIX}")
-    record = probed_login.on_lease(await kube.get(real_stack.stack, *lease)).model_copy(
+    record = probed_login.record_from_lease(await kube.get(real_stack.stack, *lease)).model_copy(
         update={"keystone_id": "0" * 32}
     )
     annotations = {probed_login.RECORD: record.model_dump_json(by_alias=True)}
@@ -311,7 +311,7 @@ async def test_terminating_a_stuck_run_loses_nothing(real_stack, tenants, shell)
         await real_stack.temporal.start_workflow(
             "OfALaterRelease", id=order.workflow_id, task_queue="c5c3-orders", search_attributes=attributes
         )
-        await until(order.handle.describe, failing_runs.reported)
+        await until(order.handle.describe, failing_runs.reported_problem)
         remedies = await until(lambda: doctor(shell), lambda found: "stuck workflows (" in str(found))
         await shell.run(f"unset TEMPORAL_ADDRESS; {command_in(remedy_for(remedies, 'stuck workflows ('), 'temporal')}")
         assert (await order.handle.describe()).close_time

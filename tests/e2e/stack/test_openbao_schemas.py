@@ -17,7 +17,7 @@ import pytest
 import pytest_asyncio
 
 from activities.clients.errors import OpenBaoError
-from activities.clients.openbao.connection import OpenBaoConnection, tls
+from activities.clients.openbao.connection import OpenBaoConnection, build_tls_context
 from activities.clients.openbao.sessions import Session
 from deploy.local import stack as stacks
 from deploy.local.authority import issue
@@ -83,7 +83,7 @@ class Bank:
         connection = openbao.connection(self.stack)
         pair = openbao.client_pair(self.stack)
         keys = {"ca.crt": Path(connection.verify), "tls.crt": pair.certificate, "tls.key": pair.key}
-        context = tls({key: file.read_bytes() for key, file in keys.items()})
+        context = build_tls_context({key: file.read_bytes() for key, file in keys.items()})
         opened = OpenBaoConnection(OpenBaoAddress(server=connection.url), context, "", 30, time.monotonic() + 60)
         opened._adapter.token = connection.token
         with ThreadPoolExecutor(4) as pool:

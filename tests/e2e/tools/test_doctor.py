@@ -119,7 +119,7 @@ async def lacking(address: str, attribute: str) -> str:
 
 def test_doctors_list_of_needed_rights_is_read_from_the_manifests() -> None:
     """The expected rights are counted independently from the files."""
-    needed = permissions.needed_at_home("c5c3-system")
+    needed = permissions.needed_on_management("c5c3-system")
     assert permissions.Permission("openstack.k-orc.cloud", "users/status", "patch") in needed
     assert permissions.Permission("coordination.k8s.io", "leases", "update", "c5c3-system") in needed
     assert permissions.Permission("", "secrets", "patch") in permissions.needed_on_target([None], [])

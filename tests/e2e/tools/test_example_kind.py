@@ -140,7 +140,7 @@ async def cluster(real_stack: Stage) -> AsyncIterator[Cluster]:
     await kube.served(real_stack.stack, "management", [each["metadata"]["name"] for each in definitions])
     management = await connect_management(kube.kubeconfig(real_stack.stack, "management"))
     clusters, client = Clusters(management, NO_TARGETS), real_stack.temporal
-    activities = assembly.activities_over(clusters, OpenBao(), REGISTRY, FUNCTIONS)
+    activities = assembly.build_activities(clusters, OpenBao(), REGISTRY, FUNCTIONS)
     async with (
         assembly.build(client, WorkerSettings(task_queue=QUEUE), REGISTRY.workflows, activities),
         running(

@@ -27,7 +27,7 @@ class Story:
 
     def __init__(self) -> None:
         self.series = replace(
-            decide.series(inputs(CREDENTIAL), children(CREDENTIAL), membership(), ()), creation_blocker=None
+            decide.credential_terms(inputs(CREDENTIAL), children(CREDENTIAL), membership(), ()), creation_blocker=None
         )
         self.login = Login(
             children=self.series.children,

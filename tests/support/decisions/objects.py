@@ -54,11 +54,11 @@ def live(body: Body) -> Child:
 
 
 def managed(kind: Kind, suffix: str, **resource: Any) -> Child:
-    return found(live(manifests.managed(CHILDREN, kind, suffix, resource)), **resource)
+    return found(live(manifests.managed_manifest(CHILDREN, kind, suffix, resource)), **resource)
 
 
 def imported(kind: Kind, suffix: str, **filter_: Any) -> Child:
-    return found(live(manifests.imported(CHILDREN, kind, suffix, filter_)), **filter_)
+    return found(live(manifests.import_manifest(CHILDREN, kind, suffix, filter_)), **filter_)
 
 
 def secret(suffix: str, data: dict[str, str] | None = None) -> Child:

@@ -9,12 +9,12 @@ from typing import Any
 
 from temporalio.exceptions import ApplicationError
 
-from activities.step.errors import at_boundary
+from activities.step.errors import as_application_errors
 from activities.step.runner import CheckResult, StepRunner
 from tests.support.flows.world import Dictated, FakeWorld, found
 from workflows.api.kinds import KEYSTONE_SERVICE
 from workflows.keystoneservice import reasons
-from workflows.keystoneservice.declared_blocks import undeclared
+from workflows.keystoneservice.declared_blocks import undeclared_block_verdict
 from workflows.keystoneservice.kind import KIND
 from workflows.reconcile.payloads import RemovalOutcome, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
@@ -100,13 +100,13 @@ class FakeService(Dictated):
     async def provision_catalog(self, inputs: StepInput) -> Outcome:
         self._world.tasks.append(("provision_catalog", inputs))
         if not inputs.order.spec.get("catalog"):
-            return Outcome(verdicts=(undeclared("catalog"),), fields={"catalog": None})
+            return Outcome(verdicts=(undeclared_block_verdict("catalog"),), fields={"catalog": None})
         return Outcome(verdicts=(found(self._world.catalog),), fields={"catalog": {"serviceID": "s"}})
 
     async def provision_account(self, inputs: StepInput) -> Outcome:
         self._world.tasks.append(("provision_account", inputs))
         if not inputs.order.spec.get("account"):
-            return Outcome(verdicts=(undeclared("account"),), fields={"account": None})
+            return Outcome(verdicts=(undeclared_block_verdict("account"),), fields={"account": None})
         verdict = found(self._world.account)
         if self._world.nudged:
             self._world.nudged, self._world.generation = False, self._world.generation + 1
@@ -122,7 +122,7 @@ class FakeService(Dictated):
 
     async def nudge_account(self, nudge: RotationRequest) -> None:
         if self._world.nudge is not None:
-            with at_boundary():
+            with as_application_errors():
                 raise self._world.nudge
         if not self._world.generation:
             raise ApplicationError("the account has no user yet", type="NoUser", non_retryable=True)
@@ -137,8 +137,8 @@ class FakeService(Dictated):
 
     def _both(self, inputs: StepInput) -> Outcome:
         world, spec = self._world, inputs.order.spec
-        catalog = found(world.catalog) if spec.get("catalog") else undeclared("catalog")
-        account = undeclared("account")
+        catalog = found(world.catalog) if spec.get("catalog") else undeclared_block_verdict("catalog")
+        account = undeclared_block_verdict("account")
         if spec.get("account"):
             account = found(world.account)
             account = found(world.published) if account.status else account

@@ -356,7 +356,7 @@ def _described(event: Object) -> tuple[str, str]:
 
 def _message_class(message: str) -> str:
     """K-ORC's own sentences stay. The text of a failed request is reduced to what the product reads in it."""
-    status, reason = korc.http_status(message), korc.classify(message)
+    status, reason = korc.http_status(message), korc.classify_error(message)
     if status is None and reason is None:
         return " ".join(dict.fromkeys(message.splitlines()))
     action = re.match(r"providerClient authentication err|invalid configuration \w+ resource", message)

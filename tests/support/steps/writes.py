@@ -14,7 +14,7 @@ from workflows.keystone import manifests
 from workflows.reconcile.decision import Write
 from workflows.reconcile.observed import Body
 
-PROJECT = manifests.managed(CHILDREN, KORC_PROJECT, "project", {"name": "atlas"})
+PROJECT = manifests.managed_manifest(CHILDREN, KORC_PROJECT, "project", {"name": "atlas"})
 PUSH = {**CHILDREN.child(PUSH_SECRET, "backup"), "spec": {"deletionPolicy": "Delete"}}
 
 

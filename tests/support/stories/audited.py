@@ -72,7 +72,7 @@ class AuditedTenant(Tenants):
             mock.patch.object(login, "connect", return_value=(self.api, None)),
             mock.patch.object(openbao, "client", return_value=bao),
         ):
-            return await audit.audited(
+            return await audit.run_audit(
                 reach, None, None, with_resync=resync, accepted=AcceptedAccess(accepted, trustees)
             )
 

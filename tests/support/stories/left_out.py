@@ -18,7 +18,7 @@ class LeftOut:
 
     test   the name of the test that plays it
     event  a pattern for the beginning of the events that are skipped. An invariant can also make an exception
-           while this entry is in the story's `left_out`
+           while this entry is in the story's `outcome_if_undeclared`
     when   whether they are skipped in the story's present state
     """
 

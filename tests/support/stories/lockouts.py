@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from activities.lockout.passes import LockoutPassRunner
 from tests.support.stories.story import Story
 from tests.support.world import run
-from workflows.api.controlplane import plane_for
+from workflows.api.controlplane import parse_plane_for_namespace
 from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.api.lockout import AccessEntry, Lockout
 
@@ -36,7 +36,9 @@ class LockedOut:
         """Takes turns with the controllers until nothing is pending. Returns the last pass's result."""
         story = self.story
         for _ in range(turns):
-            plane = plane_for(await story.admin.get(CONTROL_PLANE, story.plane, "cp"), story.tenant, self.cluster)
+            plane = parse_plane_for_namespace(
+                await story.admin.get(CONTROL_PLANE, story.plane, "cp"), story.tenant, self.cluster
+            )
             accesses = await run(LockoutPassRunner(story.world.steps).run, self.lockout, [plane])
             await story.others_act()
             story.admin.collect()

@@ -1,7 +1,8 @@
 """Stories: arbitrary sequences of events around orders. An event is a method with a describing sentence.
 
 Each story class has its own world with people, outages and the product. It defines the invariants that always hold and
-those that hold at the end, after all outages are over. `left_out` lists the cases that are known to break them.
+those that hold at the end, after all outages are over. `outcome_if_undeclared` lists the cases that are known to break
+them.
 """
 
 from __future__ import annotations

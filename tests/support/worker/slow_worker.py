@@ -37,7 +37,7 @@ async def touch() -> None:
 if __name__ == "__main__":
     registry = copy(REGISTRY)
     registry.workflows = cast(Any, (Toy,))
-    assembly.activities_over = lambda *_, **__: [touch]
+    assembly.build_activities = lambda *_, **__: [touch]
     if os.environ.get("TOY_STUBBORN"):
         program._AFTER_GRACE_SECONDS = -24  # 26 seconds are the shortest grace that can be set
     main(registry=registry)

@@ -24,13 +24,13 @@ async def test_stored_history_replays_and_executes_only_marked_code(path):
 
 
 async def test_call_of_an_unmarked_function_is_detected(monkeypatch):
-    ready = conditions.ready
+    ready = conditions.ready_verdict
 
     def calling_a_stray(*arguments, **options):
         keystone_name_key("name")
         return ready(*arguments, **options)
 
-    monkeypatch.setattr(conditions, "ready", calling_a_stray)
+    monkeypatch.setattr(conditions, "ready_verdict", calling_a_stray)
     await replay(stored(FOLDER / "becomes-ready-1.json")[0])
     assert "workflows/reconcile/naming.py: keystone_name_key" in take_violations()
 
@@ -39,7 +39,7 @@ def test_branches_that_no_history_reaches_call_only_marked_functions():
     """A kind's `kind.py` is only traced, because it also declares callbacks for activities and the watcher."""
     files = [file for package in PACKAGES for file in (ROOT / package).rglob("*.py") if file.name != "kind.py"]
     called = {function.__code__ for file in files for function in functions_called_by_marked_code(file)}
-    assert conditions.ready.__code__ in called
+    assert conditions.ready_verdict.__code__ in called
     assert unmarked(called) == [], ADVICE
 
 

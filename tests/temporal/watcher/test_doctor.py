@@ -9,7 +9,7 @@ import pytest
 from tests.support.waiting import until
 from tests.support.watcher.objects import ref
 from watcher.queue.signals import TemporalSignaller
-from worker.cli.doctor.installation.temporal import runs_of
+from worker.cli.doctor.installation.temporal import check_order_workflows
 from worker.cli.orders import Order, OrderList
 from workflows.lockout import contract
 
@@ -23,7 +23,7 @@ async def test_the_run_of_a_lockout_is_not_reported_as_a_run_without_an_order(te
     await TemporalSignaller(client, queue).send_signal(orphan, ("openstack", "cp"))
     await until(lambda: client.count_workflows(f'TaskQueue = "{queue}"'), lambda listed: listed.count == 2)
 
-    checks = await runs_of(client, queue, OrderList(orders=[], unread=[]))
+    checks = await check_order_workflows(client, queue, OrderList(orders=[], unread=[]))
 
     assert [check.text for check in checks] == [
         f"workflow {orphan.workflow_id} is running, but its order does not exist"
@@ -38,8 +38,8 @@ async def test_run_that_began_after_the_listing_of_the_orders_is_not_reported(te
     await TemporalSignaller(client, queue).send_signal(new, ("openstack", "cp"))
     await until(lambda: client.count_workflows(f'TaskQueue = "{queue}"'), lambda listed: listed.count == 1)
 
-    (now,) = await runs_of(client, queue, OrderList(), listed_at=began)
-    (next_time,) = await runs_of(client, queue, OrderList(), listed_at=began + timedelta(hours=1))
+    (now,) = await check_order_workflows(client, queue, OrderList(), listed_at=began)
+    (next_time,) = await check_order_workflows(client, queue, OrderList(), listed_at=began + timedelta(hours=1))
 
     assert (now.state.value, next_time.state.value) == ("ok", "warn")
     await client.get_workflow_handle(new.workflow_id).terminate()
@@ -52,6 +52,8 @@ async def test_missing_runs_are_one_warning_only_while_the_watcher_is_new(tempor
     state = {"ready": True, "reason": "", "message": "", "created": now - timedelta(days=1)}
     listed = OrderList(orders=[Order(name=name, **place, **state) for name in ("one", "two")])
 
-    checks = await runs_of(temporal_env.client, "doctor-empty", listed, watcher_since=now - timedelta(minutes=minutes))
+    checks = await check_order_workflows(
+        temporal_env.client, "doctor-empty", listed, watcher_since=now - timedelta(minutes=minutes)
+    )
 
     assert [check.state.value for check in checks] == states

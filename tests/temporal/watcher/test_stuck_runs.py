@@ -99,7 +99,7 @@ async def test_stuck_runs_are_named_and_restarted_and_other_runs_are_left_alone(
             await start(client, queue, "Foreign", "Foreign:stuck/foreign", of_order=False),
         ]
         await until(signaller.stuck_runs, lambda found: len(found) == 3)
-        (check,) = await doctor.stuck(client, queue)
+        (check,) = await doctor.check_stuck_workflows(client, queue)
         assert all(name in check.text for name in (updated.workflow_id, unknown.workflow_id, lockout_id))
         assert [(await run_of(client, each.workflow_id)).stuck for each in (updated, healthy)] == [True, False]
 
@@ -111,7 +111,7 @@ async def test_stuck_runs_are_named_and_restarted_and_other_runs_are_left_alone(
                     await until(each.describe, lambda run, first=each.first_execution_run_id: run.run_id != first)
                     await client.get_workflow_handle(each.id).execute_update("resync_now")
 
-        await until(lambda: doctor.stuck(client, queue), lambda checks: not checks)
+        await until(lambda: doctor.check_stuck_workflows(client, queue), lambda checks: not checks)
         assert not await signaller.end_stuck_run(updated)  # as after an outdated list
         for each in others:
             run = await each.describe()

@@ -11,7 +11,7 @@ from tests.support.watcher.objects import order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.queue.signals import TemporalSignaller
-from worker.cli.doctor.installation.temporal import stranded
+from worker.cli.doctor.installation.temporal import check_other_task_queues
 from workflows.registry import REGISTRY
 
 
@@ -22,7 +22,7 @@ async def test_only_runs_of_our_orders_move_to_the_new_task_queue(temporal_env: 
     for each in (ours, foreign):
         await old.send_signal(each, ("openstack", "cp"))
     await until(new.stranded_runs, lambda found: {ours, foreign} <= set(found))
-    (check,) = await stranded(client, "new-queue")
+    (check,) = await check_other_task_queues(client, "new-queue")
     assert "on a task queue other than new-queue" in check.text
 
     describe = client.get_workflow_handle(ours.workflow_id).describe

@@ -60,7 +60,7 @@ async def crowd(
 
     @activity.defn(name="use")
     async def step() -> None:
-        slots.writing()
+        slots.mark_activity_as_writing()
         running.append(asyncio.ensure_future(use()))
         (result,) = await asyncio.gather(running[-1], return_exceptions=True)
         results.put_nowait(result)
@@ -159,7 +159,7 @@ async def test_only_the_admit_activity_and_finishing_activities_run_while_the_st
 
     @activity.defn(name="use")
     async def step() -> None:
-        slots.writing()
+        slots.mark_activity_as_writing()
         begun.put_nowait(None)
         await go_on.wait()
 

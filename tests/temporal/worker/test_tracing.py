@@ -150,7 +150,7 @@ async def test_a_reconciliation_long_after_the_signal_is_a_trace_of_its_own(
 
 def test_late_attempt_is_a_root_span_linked_to_its_signal() -> None:
     payload = PayloadConverter.default.to_payload(f"00-{1:032x}-{2:016x}-01")
-    signal_context = tracing._context({HEADER: payload})
+    signal_context = tracing._trace_context({HEADER: payload})
     info = ActivityEnvironment.default_info()
     fresh = dataclasses.replace(info, scheduled_time=datetime.now(UTC))
     late = dataclasses.replace(info, scheduled_time=datetime.now(UTC) - timedelta(hours=3))
@@ -158,10 +158,10 @@ def test_late_attempt_is_a_root_span_linked_to_its_signal() -> None:
     context, (link,) = tracing._parent_and_links(late, signal_context)
     assert trace.get_current_span(context).get_span_context().is_valid is False
     assert link.context.trace_id == 1
-    assert tracing._parent_and_links(late, tracing._context({})) == ({}, [])
+    assert tracing._parent_and_links(late, tracing._trace_context({})) == ({}, [])
 
 
 def test_unreadable_trace_header_is_ignored() -> None:
     for payload in (Payload(), Payload(data=b"{"), PayloadConverter.default.to_payload("nonsense")):
-        context = tracing._context({HEADER: payload})
+        context = tracing._trace_context({HEADER: payload})
         assert not trace.get_current_span(context).get_span_context().is_valid

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from activities.clients.errors import ClusterError
-from activities.step.errors import at_boundary
+from activities.step.errors import as_application_errors
 from tests.support.flows.annotations import RESYNC, reconciled
 from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld, UserWorld
@@ -69,7 +69,7 @@ async def test_rotation_request_that_cannot_be_recorded_is_reported_and_retried(
     async def refuse() -> None:
         if world.count("request_password") == 1:
             world.generation = 1
-            with at_boundary():
+            with as_application_errors():
                 raise ClusterError("patching User", 403, "Forbidden", "a policy refuses it")
 
     world.hold = {"request_password": refuse}

@@ -72,7 +72,7 @@ class Rollout:
         await once_it_polls(lambda: service.set_worker_deployment_ramping_version(request))
 
     async def routing(self, build: str, served: bool = False) -> tuple[int, str]:
-        return await versions._routing(self.env.client, self.queue, build, served)
+        return await versions._describe_routing(self.env.client, self.queue, build, served)
 
     async def builds(self) -> list[str]:
         return [

@@ -79,7 +79,7 @@ def test_assignment_without_a_role_is_warned_of():
     plane = plane_with(namespaceAssignments=[{"namespace": "a", "allowedRoles": ["member"]}, {"namespace": "b"}])
     changes = tuple(Change(namespace=name, effect=EditEffect.ASSIGNED, message="") for name in "ab")
     edited = assign.EditResult(plane=plane.key, changed=True, dry_run=False, changes=changes)
-    (warning,) = assign._without_roles(edited, plane)
+    (warning,) = assign._missing_role_notes(edited, plane)
     assert "no role is allowed for b." in warning
 
 

@@ -16,7 +16,7 @@ from click.testing import CliRunner
 from worker.cli import FILES, arguments, commands
 from worker.cli.__main__ import main
 from worker.cli.arguments import Selection
-from worker.cli.verbs import Verb
+from worker.cli.verbs import ClusterCommand
 from workflows.registry import with_planes
 
 VERBS = ("explain", "describe", "wait", "credentials", "resync", "rotate", "refresh", "pause", "unpause")
@@ -291,6 +291,6 @@ def test_list_and_wait_import_neither_temporal_nor_the_workflows(tmp_path: Path)
 
 def test_the_command_line_has_the_kinds_of_the_registry_and_a_function_for_each_command() -> None:
     assert set(arguments.KINDS) == set(with_planes(()).resources.values())
-    verbs = {name for name, command in main.commands.items() if isinstance(command, Verb)}
+    verbs = {name for name, command in main.commands.items() if isinstance(command, ClusterCommand)}
     assert set(commands._FUNCTIONS) == verbs | {"names"}
     assert all(callable(pkgutil.resolve_name(f"worker.cli.{name}")) for name in commands._FUNCTIONS.values())

@@ -14,7 +14,7 @@ from deploy.openbao.__main__ import parser
 from worker.cli.audit import connections
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import MARIADB
-from workflows.delivery.database_connections import InvalidSetup, tenant_of
+from workflows.delivery.database_connections import InvalidSetup, build_database_tenant
 
 PRIMARY = "keystone-dbs"
 PASSWORD = "s3cret"
@@ -76,13 +76,15 @@ class Site:
     def _run(self, words):
         options = parser().parse_args(words)
         assert (options.namespace, options.plane) == ("dbs", "cp")
-        tenant = tenant_of(self.plane, self.mariadb, self.ca_secret, options.address, options.server_address)
+        tenant = build_database_tenant(
+            self.plane, self.mariadb, self.ca_secret, options.address, options.server_address
+        )
         self.stored |= tenant.connections(PASSWORD)
         return options
 
     async def audit(self, kubeconfig=None, context=None, namespace=None):
         access = connections.access_options(kubeconfig, context, namespace)
-        result = await connections.compared(self, self, [self.plane], access)
+        result = await connections.audit_connections(self, self, [self.plane], access)
         assert (result.findings, result.errors) == ([], [])
         assert PASSWORD not in str(result)
         return result

@@ -2,8 +2,8 @@
 
 import pytest
 
-from worker.cli.errors import plain
-from worker.cli.response_bodies import readable
+from worker.cli.errors import sanitize_line
+from worker.cli.response_bodies import simplify_bodies
 
 BEFORE = "Expected HTTP response code [201] when accessing [POST https://keystone/v3/users], but got 400 instead: "
 
@@ -18,14 +18,14 @@ BEFORE = "Expected HTTP response code [201] when accessing [POST https://keyston
     ],
 )
 def test_http_body_in_a_korc_message_is_replaced_by_its_text(body, text):
-    assert readable(BEFORE + body) == BEFORE + text
+    assert simplify_bodies(BEFORE + body) == BEFORE + text
 
 
 @pytest.mark.parametrize("body", ["", "no such domain", '{"error": {"messa', '{"error": 5}', "[1]", "[" * 2000])
 def test_unrecognized_body_is_left_unchanged(body):
-    assert readable(BEFORE + body) == BEFORE + body
+    assert simplify_bodies(BEFORE + body) == BEFORE + body
 
 
 def test_message_bodies_are_replaced_by_text_and_escape_codes_are_removed():
     message = f'{BEFORE}<html><title>Busy</title></html>\nTry later. {BEFORE}{{"error":{{"title":"\\u001b[2J"}}}}'
-    assert plain(message) == f"{BEFORE}Busy Try later. {BEFORE} [2J"
+    assert sanitize_line(message) == f"{BEFORE}Busy Try later. {BEFORE} [2J"

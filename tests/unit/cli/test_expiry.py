@@ -120,8 +120,10 @@ async def test_pause_warns_if_a_credential_can_expire(
 ) -> None:
     ref = OrderRef(kind=kind, cluster="", namespace="team-a", name="app")
     reach = cast(Any, SimpleNamespace(registry=with_planes(()), cluster_options=(None, "west 2")))
-    monkeypatch.setattr(pause.Subject, "read", AsyncMock(return_value=pause.Subject(reach, FakeApiServer(), ref, raw)))
-    monkeypatch.setattr(pause.Subject, "annotate", AsyncMock(return_value=True))
+    monkeypatch.setattr(
+        pause.SelectedOrder, "read", AsyncMock(return_value=pause.SelectedOrder(reach, FakeApiServer(), ref, raw))
+    )
+    monkeypatch.setattr(pause.SelectedOrder, "annotate", AsyncMock(return_value=True))
     assert await pause.pause(reach, ref=ref, output="text") == 0
     printed = capsys.readouterr()
     assert printed.out == f"{ref.workflow_id}: paused\n"
@@ -141,7 +143,7 @@ async def test_pause_warns_if_a_credential_can_expire(
 )
 def test_plane_edit_that_stops_rotations_says_that_credentials_expire(change: dict[str, object], note: str) -> None:
     changes = (Change.model_validate({"namespace": "team-a", "message": "", **change}),)
-    (printed,) = assign._consequences(
+    (printed,) = assign._consequence_notes(
         assign.EditResult(plane="openstack/cp", changed=True, dry_run=False, changes=changes)
     )
     assert note in printed

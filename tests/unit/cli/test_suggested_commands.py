@@ -35,16 +35,16 @@ def service(**blocks):
     ],
 )
 def test_advice_to_recreate_an_account_is_a_valid_edit_and_names_the_deleted_project(blocks, start):
-    advice = recreate.account(service(**blocks), project_is_gone=False)
+    advice = recreate.account_instructions(service(**blocks), project_is_gone=False)
     assert advice.startswith(start)
     assert "also deletes project 'billing'" in advice
-    assert "billing" not in recreate.account(service(**blocks), project_is_gone=True)
+    assert "billing" not in recreate.account_instructions(service(**blocks), project_is_gone=True)
 
 
 def test_order_is_deleted_to_recreate_its_service_only_if_it_has_no_account():
-    assert recreate.catalog(service(**CATALOG)).startswith("Delete the order")
-    assert recreate.catalog(service(**CATALOG, **ACCOUNT)).startswith("Remove spec.catalog")
-    assert recreate.without_catalog(service(**CATALOG, **ACCOUNT), "X") == "remove spec.catalog from X"
+    assert recreate.catalog_instructions(service(**CATALOG)).startswith("Delete the order")
+    assert recreate.catalog_instructions(service(**CATALOG, **ACCOUNT)).startswith("Remove spec.catalog")
+    assert recreate.catalog_removal_instruction(service(**CATALOG, **ACCOUNT), "X") == "remove spec.catalog from X"
 
 
 def empty_cluster(namespace="ops", account="c5c3-operator", name=""):
@@ -66,7 +66,7 @@ def empty_cluster(namespace="ops", account="c5c3-operator", name=""):
 
 
 async def remedy_for_crd(cluster, kind, given):
-    return (await management.served("any", cluster, (kind,), "default", settings=given))[0].remedy
+    return (await management.check_crds("any", cluster, (kind,), "default", settings=given))[0].remedy
 
 
 async def test_install_command_keeps_the_operators_namespace_and_the_cluster():
@@ -99,7 +99,7 @@ async def test_target_cluster_without_a_crd_is_not_advised_to_install_the_operat
 @pytest.mark.parametrize(("ref", "is_offered"), [({}, True), ({"name": "corp"}, False)])
 def test_setup_eso_tenant_is_suggested_only_for_the_store_that_it_creates(ref, is_offered):
     plane = ControlPlane.model_validate({"metadata": {"namespace": "a", "name": "cp"}, "spec": {"secretStoreRef": ref}})
-    for advice in (database.store_missing(plane, "").message, stores._creating_stores([plane])):
+    for advice in (database.store_missing(plane, "").message, stores._advice_to_create_stores([plane])):
         assert ("setup-eso-tenant" in advice, "spec.secretStoreRef" in advice) == (is_offered, not is_offered)
 
 

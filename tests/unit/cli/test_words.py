@@ -28,11 +28,11 @@ from worker.cli.__main__ import main
 from worker.cli.clients import CliClients, settings
 from worker.cli.doctor import doctor
 from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
-from worker.cli.doctor.installation.permissions import Permission, needed_at_home, needed_on_target
+from worker.cli.doctor.installation.permissions import Permission, needed_on_management, needed_on_target
 from worker.cli.explain import children, printing, remedies, report, runs
 from worker.cli.listing import listing
 from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
-from workflows.reconcile.naming import order_named, ownership_labels
+from workflows.reconcile.naming import order_from_labels, ownership_labels
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
@@ -235,15 +235,15 @@ async def test_reconciliations_are_parsed_from_stored_histories() -> None:
 
 def test_ownership_labels_are_parsed_back_into_their_order() -> None:
     for ref in (OrderRef(kind="KeystoneProject", cluster=cluster, namespace="a", name="b") for cluster in ("", "edge")):
-        assert order_named(ref.kind, ownership_labels(ref)) == ref
-    assert order_named("MariaDBDatabase", ownership_labels(ref)) is None
+        assert order_from_labels(ref.kind, ownership_labels(ref)) == ref
+    assert order_from_labels("MariaDBDatabase", ownership_labels(ref)) is None
     without = {key: value for key, value in ownership_labels(ref).items() if not key.endswith("cluster")}
-    assert order_named("KeystoneProject", without) is None
-    assert order_named("KeystoneProject", without, at_home=True) is not None
+    assert order_from_labels("KeystoneProject", without) is None
+    assert order_from_labels("KeystoneProject", without, at_home=True) is not None
 
 
 def test_needed_rights_are_read_from_the_manifests_for_the_given_namespace() -> None:
-    management = needed_at_home("c5c3-system")
+    management = needed_on_management("c5c3-system")
     assert len(management) > 80
     assert len(set(management)) == len(management)
     (status,) = [each for each in management if each.resource == "users/status"]
@@ -252,7 +252,7 @@ def test_needed_rights_are_read_from_the_manifests_for_the_given_namespace() -> 
     assert {each.namespace for each in management if each.verb == "update" and each.resource == "leases"} == {
         "c5c3-system"
     }
-    elsewhere = needed_at_home("elsewhere")
+    elsewhere = needed_on_management("elsewhere")
     assert {each.namespace for each in elsewhere if each.verb == "update" and each.resource == "leases"} == {
         "elsewhere"
     }
@@ -305,7 +305,7 @@ async def test_list_reads_only_the_namespaces_that_the_cluster_registration_allo
     namespace: str | None, asked: list[str]
 ) -> None:
     edge: Any = Bound(" team-b,team-a", "team-a", "team-b")
-    found = await orders.listed(edge, [KEYSTONE_PROJECT], namespace, "edge")
+    found = await orders.list_orders(edge, [KEYSTONE_PROJECT], namespace, "edge")
     assert edge.asked == asked
     assert [each.namespace for each in found.orders] == asked
     assert found.unread == ()
@@ -313,7 +313,7 @@ async def test_list_reads_only_the_namespaces_that_the_cluster_registration_allo
 
 async def test_list_without_a_namespace_limit_reads_cluster_wide_and_reports_a_refusal() -> None:
     edge: Any = Bound("", "team-a")
-    found = await orders.listed(edge, [KEYSTONE_PROJECT], None, "edge")
+    found = await orders.list_orders(edge, [KEYSTONE_PROJECT], None, "edge")
     assert edge.asked == [None]
     assert [each.what for each in found.unread] == ["keystoneprojects"]
 
@@ -366,14 +366,14 @@ def test_first_of_several_kubeconfigs_wins_and_paths_are_relative_to_each_file(t
               "clusters": [{"name": "c", "cluster": {"certificate-authority": "/etc/ca.crt"}}]}  # fmt: skip
     (tmp_path / "a" / "config").write_text(json.dumps(first))
     (tmp_path / "b" / "config").write_text(json.dumps(second))
-    found = kubeconfig.merged(f"{tmp_path}/a/config:{tmp_path}/none:{tmp_path}/b/config")
+    found = kubeconfig.merge_files(f"{tmp_path}/a/config:{tmp_path}/none:{tmp_path}/b/config")
     assert found is not None
     assert found["current-context"] == "one"
     assert [each["name"] for each in found["users"]] == ["u", "v"]
     assert found["users"][0]["user"]["client-certificate"] == str(tmp_path / "a" / "me.crt")
     assert found["users"][0]["user"]["exec"]["command"] == str(tmp_path / "a" / "./login")
     assert found["clusters"][0]["cluster"]["certificate-authority"] == "/etc/ca.crt"
-    assert kubeconfig.merged(f"{tmp_path}/none") is None
+    assert kubeconfig.merge_files(f"{tmp_path}/none") is None
     (tmp_path / "b" / "config").write_text("- not\n- one")
     with pytest.raises(BadKubeconfig, match="b/config cannot be read"):
-        kubeconfig.merged(f"{tmp_path}/b/config")
+        kubeconfig.merge_files(f"{tmp_path}/b/config")

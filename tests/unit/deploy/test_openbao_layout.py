@@ -12,7 +12,7 @@ import pytest
 from deploy.openbao import layout
 from deploy.openbao.__main__ import main, parser
 from deploy.openbao.bootstrap import Connection, Reviewer
-from deploy.openbao.kubernetes import Cluster, tenant
+from deploy.openbao.kubernetes import Cluster, read_database_tenant
 from workflows.api.tenant_store import tenant_store
 from workflows.delivery.database_connections import DatabaseTenant, InvalidSetup
 
@@ -137,7 +137,7 @@ def plane_of(tls: dict[str, Any], *, replicated: bool = True) -> Cluster:
     ],
 )
 def test_database_connection_uses_the_planes_tls_settings(tls: dict[str, Any], query: str, authority: str) -> None:
-    made, password = tenant(plane_of(tls), "openstack", "cp", "127.0.0.1:3306")
+    made, password = read_database_tenant(plane_of(tls), "openstack", "cp", "127.0.0.1:3306")
     body = made.connection(password)
     for connection in (body, *made.server_connections(password).values()):
         assert parameters(connection).get("tls", "") == query
@@ -149,7 +149,7 @@ def parameters(connection):
 
 
 def test_connection_to_the_primary_keeps_no_session_and_refuses_a_read_only_server():
-    made, password = tenant(plane_of({}), "openstack", "cp", None)
+    made, password = read_database_tenant(plane_of({}), "openstack", "cp", None)
     body = made.connection(password)
     assert body["max_idle_connections"] == -1
     assert "@@read_only" in parameters(body)["autocommit"]
@@ -158,7 +158,7 @@ def test_connection_to_the_primary_keeps_no_session_and_refuses_a_read_only_serv
 @pytest.mark.parametrize("addresses", [(), ("10.0.0.1:1", "[fd00::2]:2")])
 def test_each_server_has_a_connection_for_orders_that_verifies_the_name_of_its_pod(addresses):
     cluster = plane_of({"mode": "verify-full", "caBundleSecretRef": {"name": "ca"}})
-    made, password = tenant(cluster, "openstack", "cp", None, addresses)
+    made, password = read_database_tenant(cluster, "openstack", "cp", None, addresses)
     connections = made.server_connections(password)
     assert list(connections) == ["keystone-openstack.0", "keystone-openstack.1"]
     for number, body in enumerate(connections.values()):
@@ -181,11 +181,11 @@ def test_each_server_has_a_connection_for_orders_that_verifies_the_name_of_its_p
 )
 def test_server_addresses_that_do_not_fit_the_mariadb_are_refused(replicated, addresses, error):
     with pytest.raises(InvalidSetup, match=error):
-        tenant(plane_of({}, replicated=replicated), "openstack", "cp", None, addresses)
+        read_database_tenant(plane_of({}, replicated=replicated), "openstack", "cp", None, addresses)
 
 
 def test_database_connection_uses_the_primarys_address() -> None:
-    made, _ = tenant(plane_of({}), "openstack", "cp", None)
+    made, _ = read_database_tenant(plane_of({}), "openstack", "cp", None)
     assert made.address == "maria-primary.openstack.svc:3307"
 
 
@@ -198,7 +198,7 @@ def test_database_connection_uses_the_primarys_address() -> None:
 )
 def test_missing_database_ca_gives_a_one_line_error(tls: dict[str, Any], said: str) -> None:
     with pytest.raises(InvalidSetup, match=said):
-        tenant(plane_of(tls), "openstack", "cp", None)
+        read_database_tenant(plane_of(tls), "openstack", "cp", None)
 
 
 def test_underscore_in_a_grant_is_not_a_wildcard() -> None:

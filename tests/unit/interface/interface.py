@@ -93,7 +93,7 @@ def definitions() -> Iterator[str]:
 
 def activity_types() -> Iterator[str]:
     unused = Mock()  # the activities are listed, not run
-    for function in assembly.activities_over(unused, unused, REGISTRY):
+    for function in assembly.build_activities(unused, unused, REGISTRY):
         yield str(activity._Definition.must_from_callable(function).name)
 
 

@@ -18,8 +18,8 @@ from workflows.run.schedule import ReconcileResult
 COMPOSED_BY_WORKFLOWS = {
     "declaration/sequence.py": ["{} {}"],
     "delivery/backup.py": ["There is nothing to deliver while {} reads {}."],
-    "keystoneservice/gates.py": ["The order declares no {}."],
-    "mariadbdatabase/delivery.py": ["There is no credential to deliver while DatabaseReady reads {}."],
+    "keystoneservice/declared_blocks.py": ["The order declares no {}."],
+    "mariadbdatabase/kind.py": ["There is no credential to deliver while DatabaseReady reads {}."],
     "reconcile/conditions.py": [
         "{} {} not True.",
         ", ",

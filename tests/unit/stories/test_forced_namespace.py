@@ -22,7 +22,7 @@ async def force_delete_namespace(story):
 
 
 async def listed(story):
-    return await orders.listed(story.world.clusters, list(REGISTRY.resources.values()), None, "management")
+    return await orders.list_orders(story.world.clusters, list(REGISTRY.resources.values()), None, "management")
 
 
 @story_test
@@ -112,9 +112,9 @@ async def test_doctor_reports_a_force_deleted_namespace_once_and_not_as_stuck_de
     (finding,) = deletions.force_deleted(places)
     assert "credentials are still valid" in finding.text
     assert f"kubectl create namespace {story.tenant} &&" in finding.remedy
-    assert [check.state.value for check in deletions.stuck(before.orders, 1)] == ["warn"]
+    assert [check.state.value for check in deletions.check_stuck_deletions(before.orders, 1)] == ["warn"]
     marked = deletions.with_stranded_marked(before, places)
-    assert [check.state.value for check in deletions.stuck(marked.orders, 1)] == ["ok"]
+    assert [check.state.value for check in deletions.check_stuck_deletions(marked.orders, 1)] == ["ok"]
 
     for ref in story.refs("one"):
         del story.admin.objects[REGISTRY.resources[ref.kind].plural, ref.namespace, ref.name]

@@ -18,7 +18,7 @@ from worker.cli.errors import CommandError
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_USER, LEASE
 from workflows.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
-from workflows.keystone.provision.adoption import is_tag
+from workflows.keystone.provision.adoption import is_order_tag
 from workflows.lockout.decide import RESTORED_SECONDS
 from workflows.registry import REGISTRY
 
@@ -259,7 +259,7 @@ def project_row(story, name="one-project"):
 async def test_projects_are_disabled_on_request_and_keep_their_tags_and_description(story):
     def project():
         row = project_row(story)
-        return row["enabled"], sorted(tag for tag in row["tags"] if not is_tag(tag)), row.get("description") or ""
+        return row["enabled"], sorted(tag for tag in row["tags"] if not is_order_tag(tag)), row.get("description") or ""
 
     project_row(story).update(tags=["gold"], description="By hand")
     assert await followed(story) == 0

@@ -13,12 +13,12 @@ from watcher import changes
 from workflows.logins.passwords import GENERATION
 
 FACTS: dict[str, Callable[[Object], object]] = {
-    "order": changes.order,
-    "plane": changes.plane,
-    "child": changes.child,
-    "user": changes.user,
-    "delivery": changes.delivery,
-    "secret": changes.secret,
+    "order": changes.order_facts,
+    "plane": changes.plane_facts,
+    "child": changes.korc_child_facts,
+    "user": changes.korc_user_facts,
+    "delivery": changes.secret_sync_facts,
+    "secret": changes.secret_facts,
 }
 MADE: dict[str, Object] = {
     "order": ready(order(labels={"a": "b"}, annotations={"c5c3.io/x": "1"}, finalizers=["f"])),
@@ -123,7 +123,7 @@ def test_only_fields_that_a_decision_reads_count_as_changes(kind: str, path: str
     ],
 )
 def test_order_is_converged_only_if_ready_at_its_current_generation(found: Object, converged: bool) -> None:
-    assert changes.converged(found) is converged
+    assert changes.is_order_converged(found) is converged
 
 
 LEAVING: Any = {"deletionTimestamp": "2026-11-30T00:00:00Z"}
@@ -151,7 +151,7 @@ LEAVING: Any = {"deletionTimestamp": "2026-11-30T00:00:00Z"}
     ],
 )
 def test_child_is_healthy_only_if_available_current_and_not_being_deleted(found: Object, well: bool) -> None:
-    assert changes.healthy(found) is well
+    assert changes.is_korc_child_healthy(found) is well
 
 
 @pytest.mark.parametrize(
@@ -167,16 +167,16 @@ def test_child_is_healthy_only_if_available_current_and_not_being_deleted(found:
 def test_delivery_object_counts_as_delivered_only_if_ready_and_not_being_deleted(
     found: Object, delivered: bool
 ) -> None:
-    assert changes.delivered(found) is delivered
+    assert changes.is_ready_and_live(found) is delivered
 
 
 @pytest.mark.parametrize("field", ["uid", "generation", "labels", "annotations", "ownerReferences"])
 def test_digest_of_an_object_changes_with_edits_but_not_with_status_updates(field: str) -> None:
     found = with_condition(part("endpoint", annotations={"a": "b"}), "Available", "True")
-    assert changes.written(put(found, f"metadata/{field}", "other")) != changes.written(found)
-    assert changes.written(put(found, "metadata/resourceVersion", "9")) == changes.written(found)
-    assert changes.written(put(found, "status", {})) == changes.written(found)
-    assert changes.written(secret("s", version="8")) != changes.written(secret("s", version="7"))
+    assert changes.spec_and_metadata(put(found, f"metadata/{field}", "other")) != changes.spec_and_metadata(found)
+    assert changes.spec_and_metadata(put(found, "metadata/resourceVersion", "9")) == changes.spec_and_metadata(found)
+    assert changes.spec_and_metadata(put(found, "status", {})) == changes.spec_and_metadata(found)
+    assert changes.spec_and_metadata(secret("s", version="8")) != changes.spec_and_metadata(secret("s", version="7"))
 
 
 def test_child_counts_as_without_status_until_it_has_a_condition_or_is_being_deleted() -> None:
@@ -190,7 +190,7 @@ def test_child_counts_as_without_status_until_it_has_a_condition_or_is_being_del
 def test_malformed_objects_do_not_raise(broken: Object) -> None:
     for facts in FACTS.values():
         assert changes.digest(facts(broken))
-    assert not changes.converged(broken)
+    assert not changes.is_order_converged(broken)
 
 
 @pytest.mark.parametrize(
@@ -199,4 +199,4 @@ def test_malformed_objects_do_not_raise(broken: Object) -> None:
 def test_available_child_whose_update_failed_is_not_healthy(status: str, reason: str) -> None:
     found = with_condition(part("endpoint"), "Available", "True")
     found["status"]["conditions"].append({"type": "Progressing", "status": status, "reason": reason})
-    assert changes.healthy(found) is (reason == "Success")
+    assert changes.is_korc_child_healthy(found) is (reason == "Success")

@@ -16,8 +16,8 @@ from typing import Self
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import kubeconfig, lookup, orders
-from worker.cli.clients import CliClients, forbidden
-from worker.cli.errors import CommandError, complain
+from worker.cli.clients import CliClients, is_forbidden
+from worker.cli.errors import CommandError, print_stderr
 from worker.cli.orders import Order
 from workflows.api.controlplane import is_paused
 from workflows.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE
@@ -48,7 +48,7 @@ class SelectedOrder:
     async def read(cls, clients: CliClients, ref: OrderRef) -> Self:
         """Reads the order. Raises CommandError if it does not exist."""
         cluster = await lookup.home(clients, ref)
-        return cls(clients, cluster, ref, await lookup.existing(clients, cluster, ref))
+        return cls(clients, cluster, ref, await lookup.require_order(clients, cluster, ref))
 
     @property
     def order(self) -> Order:
@@ -92,7 +92,7 @@ class SelectedOrder:
             await self._read_again()
             return False
         except ClusterError as error:
-            if forbidden(error) and self.kind.resource in (KEYSTONE_SERVICE, CREDENTIAL_ROTATION):
+            if is_forbidden(error) and self.kind.resource in (KEYSTONE_SERVICE, CREDENTIAL_ROTATION):
                 error.args = (f"{error}. Changing a {self.ref.kind} requires the role c5c3-orders-services-edit",)
             raise
         return True
@@ -160,10 +160,10 @@ class SelectedOrder:
 
 
 @asynccontextmanager
-async def waiting(subject: str, seconds: float) -> AsyncIterator[None]:
+async def timeout_with_progress(subject: str, seconds: float) -> AsyncIterator[None]:
     """Limits the block to `seconds`. If it is slow, prints on stderr what the command waits for."""
     text = f"waiting up to {seconds:g} s for {subject}"
-    notice = asyncio.get_running_loop().call_later(_QUIET_SECONDS, complain, text)
+    notice = asyncio.get_running_loop().call_later(_QUIET_SECONDS, print_stderr, text)
     try:
         async with asyncio.timeout(seconds):
             yield

@@ -8,7 +8,7 @@ from activities.clients.errors import ClusterError
 from worker.cli import show
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
 from worker.cli.clients import CliClients
-from worker.cli.errors import complain
+from worker.cli.errors import print_stderr
 from worker.cli.rotations import describe_expiry, expiry_of_order
 from workflows.api.controlplane import PAUSED, is_paused
 from workflows.api.kinds import CONTROL_PLANE
@@ -42,7 +42,7 @@ async def unpause(clients: CliClients, *, ref: OrderRef, output: str) -> int:
 
 def _print(result: PauseResult, state: str, output: str) -> None:
     if output in show.DATA:
-        show.data(result, output)
+        show.print_data(result, output)
     else:
         print(f"{result.order}: {state}")
 
@@ -60,12 +60,12 @@ async def _set_paused(subject: SelectedOrder, *, paused: bool) -> PauseResult:
 def _warn_of_expiry(subject: SelectedOrder) -> None:
     unpause_command = f"`{subject.suggest('unpause')}`"
     if subject.kind.resource == CONTROL_PLANE:
-        complain(
+        print_stderr(
             "warning: the orders of a paused ControlPlane are not rotated, so their credentials can expire."
             f" To resume, run {unpause_command}"
         )
     elif expiry := expiry_of_order(subject.order, subject.kind):
-        complain(
+        print_stderr(
             f"warning: a paused order is not rotated, and its credential {describe_expiry(expiry.at)}."
             f" To resume, run {unpause_command}"
         )
@@ -76,4 +76,4 @@ async def _warn_of_paused_plane(clients: CliClients, namespace: str, name: str) 
     with suppress(ClusterError):
         plane = await (await clients.clusters()).management.get(CONTROL_PLANE, namespace, name)
         if plane and is_paused(plane["metadata"].get("annotations")):
-            complain(f"ControlPlane {namespace}/{name} also has the annotation {PAUSED}, so the order stays paused")
+            print_stderr(f"ControlPlane {namespace}/{name} also has the annotation {PAUSED}, so the order stays paused")

@@ -12,10 +12,10 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig
 from worker.cli import orders, show
 from worker.cli.act import updates
-from worker.cli.act.annotations import ATTEMPTS, SelectedOrder, waiting
+from worker.cli.act.annotations import ATTEMPTS, SelectedOrder, timeout_with_progress
 from worker.cli.clients import CliClients
-from worker.cli.errors import CommandError, complain
-from workflows.api.meta import Model, find
+from worker.cli.errors import CommandError, print_stderr
+from workflows.api.meta import Model, find_condition
 from workflows.api.requests import LAST_RESYNC
 from workflows.keystone import findings
 from workflows.reconcile.conditions import READY
@@ -46,7 +46,7 @@ class ResyncResult(Model):
 async def run(clients: CliClients, *, ref: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
     result = await _resync(clients, ref, None if no_wait else timeout)
     if output in show.DATA:
-        show.data(result, output)
+        show.print_data(result, output)
     else:
         _print(show.console(), result)
     return result.exit_code
@@ -66,11 +66,13 @@ async def _resync(clients: CliClients, ref: OrderRef, seconds: float | None) -> 
     if seconds is None:
         return ResyncResult(order=ref.workflow_id)
     if await subject.cannot_answer():
-        complain(f"Cannot wait for the result, because the installed {ref.kind} CRD has no {LAST_RESYNC} field.")
+        print_stderr(f"Cannot wait for the result, because the installed {ref.kind} CRD has no {LAST_RESYNC} field.")
         return ResyncResult(order=ref.workflow_id)
     asks_keystone = subject.kind.inspection is not None
     try:
-        async with waiting(f"the result. {_ONCE_A_MINUTE}" if asks_keystone else "a worker to respond", seconds):
+        async with timeout_with_progress(
+            f"the result. {_ONCE_A_MINUTE}" if asks_keystone else "a worker to respond", seconds
+        ):
             await _wait_for_answer(subject)
     except TimeoutError:
         hint = f". {_ONCE_A_MINUTE}, so the result can take 90 seconds" if asks_keystone else ""
@@ -122,7 +124,7 @@ async def _once_answered(clients: CliClients, ref: OrderRef, seconds: float) -> 
     """
     handle = (await clients.temporal()).get_workflow_handle(ref.workflow_id)
     try:
-        async with waiting(f"the result. {_ONCE_A_MINUTE}", seconds):
+        async with timeout_with_progress(f"the result. {_ONCE_A_MINUTE}", seconds):
             while True:
                 await asyncio.sleep(_POLL_SECONDS)
                 described: Described = await handle.query("describe", result_type=Described)
@@ -149,7 +151,7 @@ def _describe_from_status(subject: SelectedOrder) -> Described:
         if condition.type in subject.kind.condition_types
     )
     note = ""
-    ready = find(conditions, READY)
+    ready = find_condition(conditions, READY)
     if ready and ready.status != "True" and not any(verdict.message in ready.message for verdict in verdicts):
         # Show the Ready message too, because it reports something else: a pause, an error or a deletion.
         note = ready.message

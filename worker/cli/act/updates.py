@@ -9,8 +9,8 @@ from temporalio.client import Client, WorkflowUpdateFailedError, WorkflowUpdateR
 from temporalio.service import RPCError, RPCStatusCode
 
 from activities.clients.kube.clusters import BadKubeconfig
-from worker.cli.act.annotations import SelectedOrder, waiting
-from worker.cli.clients import CliClients, forbidden
+from worker.cli.act.annotations import SelectedOrder, timeout_with_progress
+from worker.cli.clients import CliClients, is_forbidden
 from worker.cli.errors import CommandError
 from worker.cli.explain import runs
 from worker.cli.orders import age
@@ -25,7 +25,7 @@ async def can_replace(clients: CliClients, error: Exception) -> bool:
 
     That is so if the user has no kubeconfig or may not write the order, and has named a Temporal that answers.
     """
-    lacks_access = isinstance(error, BadKubeconfig) or forbidden(error)
+    lacks_access = isinstance(error, BadKubeconfig) or is_forbidden(error)
     return lacks_access and await _is_available(clients)
 
 
@@ -61,7 +61,7 @@ async def update(clients: CliClients, ref: OrderRef, name: str, answer: type[Res
     client = await clients.temporal()
     handle: Any = client.get_workflow_handle(ref.workflow_id)
     try:
-        async with waiting("a worker to respond", seconds):
+        async with timeout_with_progress("a worker to respond", seconds):
             result: Response = await handle.execute_update(name, result_type=answer)
             return result
     except (TimeoutError, WorkflowUpdateRPCTimeoutOrCancelledError):

@@ -57,7 +57,7 @@ def users_of(some: Sequence[OwnedChild], children: Sequence[OwnedChild]) -> set[
     return users | {_user_of(owned, ids) for owned in some if owned.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
 
 
-def not_revoked(owned: OwnedChild, text: str, remedy: str) -> AuditFinding:
+def not_revoked_finding(owned: OwnedChild, text: str, remedy: str) -> AuditFinding:
     return owned.finding(Problem.NOT_REVOKED, f"{text}, although the namespace's access is revoked", remedy)
 
 
@@ -106,7 +106,7 @@ def _check_ordered_roles(
         if lockout := inventory.lockout_of(owned.order):
             if grant in granted and not lockout.undo:
                 text = f"{_describe_actor(grant, state)} has {_describe_role_and_scope(grant, state)}"
-                yield not_revoked(owned, text, _role_command("remove", grant))
+                yield not_revoked_finding(owned, text, _role_command("remove", grant))
             continue
         # Do not report a grant that K-ORC is still working on, because the order's status already shows that.
         if grant in granted or not korc.up_to_date(owned.child):
@@ -141,7 +141,7 @@ def _check_ordered_credentials(
         if lockout := inventory.lockout_of(owned.order):
             if exists and not lockout.undo:
                 remedy = f"Its deletion has not finished: c5c3-orders explain {owned.ref.workflow_id}"
-                yield not_revoked(owned, f"{named} still exists in Keystone", remedy)
+                yield not_revoked_finding(owned, f"{named} still exists in Keystone", remedy)
             continue
         live = live_credential_id(owned.order.status)
         # Report only the current credential as missing, because previous ones are no longer needed.

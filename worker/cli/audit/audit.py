@@ -17,12 +17,12 @@ from activities.clients.kube.clusters import Clusters
 from worker.cli import show
 from worker.cli.audit import compare, connections, imports, keystone, openbao, resync
 from worker.cli.audit.finding import AuditFinding, AuditReport, ComparisonResult, Problem
-from worker.cli.audit.inventory import Inventory, labelled_as, read_inventory
+from worker.cli.audit.inventory import Inventory, read_inventory, ref_in_labels
 from worker.cli.audit.keystone import AcceptedAccess
-from worker.cli.clients import CliClients, cause
+from worker.cli.clients import CliClients, describe_error
 from worker.cli.doctor.check import CheckState
 from worker.cli.doctor.orders import leftovers
-from worker.cli.errors import CommandError, complain
+from worker.cli.errors import CommandError, print_stderr
 from worker.cli.keystone import config, stored_credential
 from worker.cli.keystone.config import AdminCloud
 from workflows.api import probed_login
@@ -52,15 +52,15 @@ async def run(
     output: str,
 ) -> int:
     accepted = AcceptedAccess(accepted_roles, accepted_trustees)
-    result = await audited(clients, plane, os_cloud, with_resync=with_resync, accepted=accepted)
+    result = await run_audit(clients, plane, os_cloud, with_resync=with_resync, accepted=accepted)
     if output in show.DATA:
-        show.data(result, output)
+        show.print_data(result, output)
     else:
         _print_report(show.console(), result)
     return 0 if result.clean else 1
 
 
-async def audited(
+async def run_audit(
     clients: CliClients,
     plane: str | None,
     os_cloud: str | None,
@@ -85,7 +85,9 @@ async def audited(
     except CommandError:
         raise
     except Exception as error:
-        return AuditReport(clean=False, complete=False, orders=0, errors=(f"nothing was audited: {cause(error)}",))
+        return AuditReport(
+            clean=False, complete=False, orders=0, errors=(f"nothing was audited: {describe_error(error)}",)
+        )
 
     findings = {finding for result in results.values() for finding in result.findings}
     errors = [failure.sentence for failure in inventory.unread]
@@ -93,7 +95,7 @@ async def audited(
     resynced: list[str] = []
     if with_resync:
         read_whole = {key for key, result in results.items() if not result.errors}
-        resynced, failures = await resync.request(clients, resync.due(inventory, findings, read_whole))
+        resynced, failures = await resync.request(clients, resync.orders_to_resync(inventory, findings, read_whole))
         errors += failures
     return AuditReport(
         clean=not (findings or errors),
@@ -162,7 +164,7 @@ class _Audit:
                 try:
                     result = await self._audit_keystone(plane, inventory, suspects)
                 except Exception as error:
-                    result = ComparisonResult(errors=[cause(error)])
+                    result = ComparisonResult(errors=[describe_error(error)])
             result.errors = [f"ControlPlane {plane.key}: {line}" for line in result.errors]
             result.skipped = [f"ControlPlane {plane.key}: {line}" for line in result.skipped]
             return result
@@ -175,7 +177,7 @@ class _Audit:
         }
 
     async def _audit_children(self, planes: list[ControlPlane], inventory: Inventory) -> ComparisonResult:
-        existing = {labelled_as(ref) for ref in inventory.refs.values()} | {order.ref for order in inventory.orders}
+        existing = {ref_in_labels(ref) for ref in inventory.refs.values()} | {order.ref for order in inventory.orders}
         searched = await leftovers.search(self.clusters, self.registry, existing)
         findings = list(_find_orders_without_children(inventory, planes, self.registry))
         for check in searched.left:
@@ -190,20 +192,20 @@ class _Audit:
         if inventory.unread:
             # Skip OpenBao, because the role and the backup of an unread order would be reported as orphaned.
             return ComparisonResult(errors=["OpenBao was not audited, because some orders could not be read"])
-        return await openbao.compared(bao, self.clusters.management, planes, inventory, self.registry)
+        return await openbao.audit_openbao(bao, self.clusters.management, planes, inventory, self.registry)
 
     async def _audit_connections(self, planes: list[ControlPlane]) -> ComparisonResult:
         bao = openbao.client()
         if bao is None:
             return ComparisonResult()  # `_audit_openbao` reports that OpenBao was skipped
         access = connections.access_options(self.kubeconfig, self.context, bao.adapter.namespace)
-        return await connections.compared(bao, self.clusters.management, planes, access)
+        return await connections.audit_connections(bao, self.clusters.management, planes, access)
 
     async def _audit_keystone(
         self, plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None
     ) -> ComparisonResult:
-        wanted = compare.wanted(plane, inventory, suspects, self.accepted)
-        if self.cloud is None and gates.admin_credential(plane):
+        wanted = compare.resources_to_read(plane, inventory, suspects, self.accepted)
+        if self.cloud is None and gates.check_admin_credential(plane):
             if any(wanted.ids.values()):
                 raise CommandError(
                     "Keystone was not audited, because the admin credential is not ready: pass one with --os-cloud"
@@ -213,7 +215,7 @@ class _Audit:
         management = self.clusters.management
         record = await stored_credential.record_of(management, plane)
         if record is not None:
-            plane = probed_login.as_probed(plane, record)
+            plane = probed_login.with_verified_credential(plane, record)
 
         if self.cloud is not None:
             state = await asyncio.to_thread(keystone.read, self.cloud, wanted, plane.keystone_id)
@@ -236,7 +238,7 @@ async def _run_all(comparisons: dict[str, Callable[[], Awaitable[ComparisonResul
         try:
             return await comparison()
         except Exception as error:
-            return ComparisonResult(errors=[cause(error)])
+            return ComparisonResult(errors=[describe_error(error)])
 
     return dict(zip(comparisons, await asyncio.gather(*map(run, comparisons.values())), strict=True))
 
@@ -283,7 +285,7 @@ def _print_report(out: Console, result: AuditReport) -> None:
     for order in result.resynced:
         out.print(show.styled(f"{order}: resync requested"))
     for line in (*result.errors, *result.skipped):
-        complain(line)
+        print_stderr(line)
     findings = _format_count(len(result.findings), "finding")
     orders = _format_count(result.orders, "order")
     if not result.complete:

@@ -24,7 +24,7 @@ from workflows.children.state import command_to_recreate
 from workflows.keystone import korc, recreate
 from workflows.keystone.provision import adoption
 from workflows.keystone.resync import messages, record
-from workflows.lockout.projects import is_made
+from workflows.lockout.projects import is_created_by_order
 from workflows.reconcile.naming import keystone_name_key
 
 _NOUN_OF = {
@@ -55,7 +55,7 @@ def resources(children: Sequence[OwnedChild]) -> Resources:
     return by_noun
 
 
-def wanted(
+def resources_to_read(
     plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None, accepted: AcceptedAccess
 ) -> ResourcesToRead:
     """Returns what has to be read from the plane's Keystone.
@@ -73,7 +73,7 @@ def wanted(
     return ResourcesToRead(
         ids=ids,
         existing=imported - own["project"].keys(),
-        named={(noun, owned.child.status.id) for noun, owned in imports.by_name(children)},
+        named={(noun, owned.child.status.id) for noun, owned in imports.imports_by_name(children)},
         grants=access.ordered_grants(inventory.children),
         users=users,
         accepted=accepted,
@@ -106,7 +106,7 @@ def findings(
             yield from imports.moved_project(plane, owned, row, state)
         else:
             yield from _check_changed_fields(noun, owned, row)
-    yield from imports.renamed(children, state)
+    yield from imports.find_renamed(children, state)
     yield from access.findings(plane, inventory, own, state)
     yield from _check_endpoints(plane, own, of_all_planes, state)
     yield from _services_of_the_same_type(own, of_all_planes, state, shared_types)
@@ -147,13 +147,13 @@ def _service_spec(owned: OwnedChild) -> KeystoneServiceSpec | None:
 
 def _advice_to_recreate(owned: OwnedChild, *, project_is_gone: bool) -> str:
     if spec := _service_spec(owned):
-        return recreate.resource(spec, owned.child, project_is_gone=project_is_gone)
+        return recreate.resource_instructions(spec, owned.child, project_is_gone=project_is_gone)
     return _ORDER_AGAIN
 
 
 def _advice_to_unregister(service: OwnedChild) -> str:
     if spec := _service_spec(service):
-        return recreate.without_catalog(spec, service.ref.workflow_id)
+        return recreate.catalog_removal_instruction(spec, service.ref.workflow_id)
     return f"delete {service.ref.workflow_id}"
 
 
@@ -173,7 +173,7 @@ def _is_locked_out(noun: str, owned: OwnedChild, plane: ControlPlane, lockout: L
     if noun != "project":
         return noun in ("user", "endpoint")
     is_admin_project = keystone_name_key(adoption.name_of(owned.child)) == keystone_name_key(plane.admin_project)
-    return lockout.covers_projects and is_made(owned.child) and not is_admin_project
+    return lockout.covers_projects and is_created_by_order(owned.child) and not is_admin_project
 
 
 def _check_enabled_state(
@@ -184,7 +184,7 @@ def _check_enabled_state(
     if lockout is not None and _is_locked_out(noun, owned, plane, lockout):
         if enabled and not lockout.undo:
             remedy = f"openstack {noun} set --disable {owned.child.status.id}"
-            yield access.not_revoked(owned, f"{_describe_resource(noun, owned)} is enabled", remedy)
+            yield access.not_revoked_finding(owned, f"{_describe_resource(noun, owned)} is enabled", remedy)
         return
     # Do not report a project that `revoke` disabled, even if it did so for another namespace that shares the project.
     if enabled or inventory.is_disabled_by_lockout(row["id"]):
@@ -202,7 +202,7 @@ def _check_changed_fields(noun: str, owned: OwnedChild, row: Row) -> Iterator[Au
     if not korc.up_to_date(owned.child):
         # Skip the comparison while K-ORC is still applying a change, because the order's status already shows that.
         return
-    expected = record.expected(owned.child, region="")
+    expected = record.expected_values(owned.child, region="")
     # Ignore the region here, because `_check_endpoints` checks it.
     expected.pop("region", None)
     for field, value in expected.items():
@@ -292,7 +292,7 @@ def _projects_without_order(
     """Yields a note for each project with an order's tag that no order manages or imports. It may be retained."""
     used = of_all_planes["project"].keys() | {owned.child.status.id for owned in imports.projects(inventory.children)}
     for id_, row in state.rows["project"].items():
-        tags = [tag for tag in row.get("tags") or () if adoption.is_tag(tag)]
+        tags = [tag for tag in row.get("tags") or () if adoption.is_order_tag(tag)]
         if not tags or id_ in used:
             continue
         remedy = (

@@ -22,7 +22,7 @@ from requests import RequestException
 from activities.clients.kube.cluster import Cluster
 from worker.cli.audit.finding import AuditFinding, ComparisonResult, Problem
 from worker.cli.audit.stored_connection import Connection, UnknownAddress, differences
-from worker.cli.clients import cause
+from worker.cli.clients import describe_error
 from worker.cli.errors import CommandError
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import MARIADB, SECRET
@@ -31,9 +31,9 @@ from workflows.delivery.address import Address
 from workflows.delivery.database_connections import (
     DatabaseTenant,
     InvalidSetup,
+    build_database_tenant,
     ca_secret_name,
     managed_database,
-    tenant_of,
 )
 
 _UNKNOWN = "HOST:PORT"
@@ -58,7 +58,7 @@ def access_options(kubeconfig: Path | None, context: str | None, openbao_namespa
     return " ".join([*options, _LOGIN])
 
 
-async def compared(
+async def audit_connections(
     bao: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], access: str
 ) -> ComparisonResult:
     """Returns one note for each plane with outdated connections. `access` is the result of `access_options`."""
@@ -70,7 +70,7 @@ async def compared(
             default = await _without_options(management, plane)
             stored = await asyncio.to_thread(_read_connections, bao, list(default.connections("")))
         except Exception as error:
-            reason = str(error) if isinstance(error, InvalidSetup) else cause(error)
+            reason = str(error) if isinstance(error, InvalidSetup) else describe_error(error)
             result.skipped.append(f"ControlPlane {plane.key}: OpenBao's database connections were skipped: {reason}")
             continue
         expected = _with_stored_addresses(default, stored, managed_database(plane).cluster_ref.name)
@@ -92,7 +92,7 @@ async def _without_options(management: Cluster, plane: ControlPlane) -> Database
         raise CommandError(f"MariaDB {namespace}/{database.cluster_ref.name} does not exist")
     ca_name = ca_secret_name(database)
     ca_secret = await management.get(SECRET, namespace, ca_name) if ca_name else None
-    return tenant_of(plane, mariadb.get("spec") or {}, ca_secret)
+    return build_database_tenant(plane, mariadb.get("spec") or {}, ca_secret)
 
 
 def _read_connections(bao: hvac.Client, names: Sequence[str]) -> Stored:

@@ -48,7 +48,7 @@ def grants_nothing(owned: OwnedChild) -> bool:
     return owned.child.kind in BY_NAME
 
 
-def by_name(children: Sequence[OwnedChild]) -> Iterator[tuple[str, OwnedChild]]:
+def imports_by_name(children: Sequence[OwnedChild]) -> Iterator[tuple[str, OwnedChild]]:
     """Yields each import of a role, group or domain that has found its name, with the noun."""
     for owned in children:
         if is_existing_project(owned):
@@ -58,9 +58,9 @@ def by_name(children: Sequence[OwnedChild]) -> Iterator[tuple[str, OwnedChild]]:
             yield BY_NAME[owned.child.kind], owned
 
 
-def renamed(children: Sequence[OwnedChild], state: KeystoneState) -> Iterator[AuditFinding]:
+def find_renamed(children: Sequence[OwnedChild], state: KeystoneState) -> Iterator[AuditFinding]:
     """Reports each role, group and domain that no longer has the name by which an order has found it."""
-    for noun, owned in by_name(children):
+    for noun, owned in imports_by_name(children):
         id_ = owned.child.status.id
         ordered = korc.import_filter(owned.child)["name"]
         actual = state.names.get((noun, id_))

@@ -73,7 +73,7 @@ def client() -> hvac.Client | None:
     return bao if bao.token else None
 
 
-async def compared(
+async def audit_openbao(
     bao: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], inventory: Inventory, registry: Registry
 ) -> ComparisonResult:
     """Finds the database roles and backups that are missing or left over.

@@ -10,14 +10,14 @@ from collections.abc import Collection, Iterable, Sequence
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
 from worker.cli.audit.finding import AuditFinding
 from worker.cli.audit.inventory import Inventory
-from worker.cli.clients import CliClients, cause
+from worker.cli.clients import CliClients, describe_error
 from worker.cli.orders import Order
 from worker.cli.reads import in_batches
 from workflows.keystone.findings import has_finding
 from workflows.logins import rejected_password
 
 
-def due(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collection[str]) -> list[Order]:
+def orders_to_resync(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collection[str]) -> list[Order]:
     """Returns the orders whose status a resync would bring up to date.
 
     Those are the orders with a finding that they can detect themselves, and those that still report an earlier one.
@@ -54,7 +54,7 @@ async def request(clients: CliClients, orders: Sequence[Order]) -> tuple[list[st
             if await _annotate(clients, order):
                 requested.append(workflow_id)
         except Exception as error:
-            errors.append(f"{workflow_id}: failed to request a resync: {cause(error)}")
+            errors.append(f"{workflow_id}: failed to request a resync: {describe_error(error)}")
 
     await in_batches(map(request_one, orders))
     return sorted(requested), sorted(errors)

@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from worker.cli.orders import Order, dated
+from worker.cli.orders import Order, format_time_with_distance
 from worker.cli.rotations import credential_of
-from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, users_in
+from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, users_from_status
 from workflows.api.rotation import CredentialStatus, Schedule
 from workflows.declaration.kind import OrderKind
-from workflows.reconcile.times import parsed
+from workflows.reconcile.times import parse_rfc3339
 
 
 @dataclass(frozen=True)
@@ -42,10 +42,13 @@ def replaced_at(order: Order) -> datetime | None:
 
 def deadline(order: Order, kind: OrderKind, started: datetime) -> Deadline:
     """Returns the deadline of the replaced credential that a container received at `started`."""
-    if issued := parsed(order.status.get("credentialsRefreshedAt") or ""):
+    if issued := parse_rfc3339(order.status.get("credentialsRefreshedAt") or ""):
         return _lease_deadline(order, kind, issued, started)
-    if grace_ends := users_in(order.status).previous_delete_at:
-        return Deadline(grace_ends, f"can stop working at {dated(grace_ends)} or earlier, but {_WHILE_CONNECTED}")
+    if grace_ends := users_from_status(order.status).previous_delete_at:
+        return Deadline(
+            grace_ends,
+            f"can stop working at {format_time_with_distance(grace_ends)} or earlier, but {_WHILE_CONNECTED}",
+        )
     if order.status.get(CONNECTED_USERS):
         return Deadline(None, f"is past its grace period, but {_WHILE_CONNECTED}")
     # For a password, `previous_delete_at` is None, because passwords have no grace period.
@@ -57,7 +60,7 @@ def _lease_deadline(order: Order, kind: OrderKind, issued: datetime, started: da
     lifetime = kind.lifetime(order.spec, order.status) if kind.lifetime else None
     assert lifetime is not None, "every issued database credential expires"
     duration = lifetime.expires_at - issued
-    revoked_up_to = parsed(order.status.get("credentialsRevokedUpTo") or "")
+    revoked_up_to = parse_rfc3339(order.status.get("credentialsRevokedUpTo") or "")
     if revoked_up_to and started <= revoked_up_to:
         return _ENDED
     if revoked_up_to and started < revoked_up_to + duration:
@@ -72,7 +75,7 @@ def _lease_deadline(order: Order, kind: OrderKind, issued: datetime, started: da
 def _deadline_at(time: datetime | None, remark: str = "") -> Deadline:
     if time is None or time <= datetime.now(UTC):
         return _ENDED
-    return Deadline(time, f"stops working by {dated(time)}{remark}")
+    return Deadline(time, f"stops working by {format_time_with_distance(time)}{remark}")
 
 
 def _application_credential(order: Order) -> CredentialStatus:

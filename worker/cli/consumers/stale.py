@@ -12,10 +12,10 @@ from datetime import datetime
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
-from worker.cli.clients import CliClients, cause, forbidden
+from worker.cli.clients import CliClients, describe_error, is_forbidden
 from worker.cli.consumers import pods, replacement
 from worker.cli.consumers.pods import Consumer, Owner
-from worker.cli.names import some
+from worker.cli.names import join_truncated
 from worker.cli.orders import Order
 from workflows.api.kinds import SECRET
 from workflows.api.meta import Model
@@ -58,13 +58,15 @@ async def find(clients: CliClients, orders: Sequence[Order]) -> list[StaleWorklo
     return found
 
 
-def skipped_in(namespaces: Sequence[str], error: ClusterError) -> str:
-    why = "you are not allowed to list pods there" if forbidden(error) else cause(error)
-    return f"{_SKIPPED} in {some(namespaces)}: {why}"
+def skipped_namespaces_message(namespaces: Sequence[str], error: ClusterError) -> str:
+    why = "you are not allowed to list pods there" if is_forbidden(error) else describe_error(error)
+    return f"{_SKIPPED} in {join_truncated(namespaces)}: {why}"
 
 
 def skipped_on(targets: Sequence[str]) -> str:
-    return f"{_SKIPPED} on {some(targets)}: use `c5c3-orders explain` with your own kubeconfig for that cluster"
+    return (
+        f"{_SKIPPED} on {join_truncated(targets)}: use `c5c3-orders explain` with your own kubeconfig for that cluster"
+    )
 
 
 async def _stale_consumers(cluster: Cluster, order: Order, consumers: Sequence[Consumer]) -> list[Consumer]:

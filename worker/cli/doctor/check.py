@@ -7,7 +7,7 @@ from enum import Enum
 
 from pydantic import Field
 
-from worker.cli.clients import cause, forbidden
+from worker.cli.clients import describe_error, is_forbidden
 from workflows.api.meta import Model
 
 AS_ADMINISTRATOR = "run `c5c3-orders doctor` as a cluster administrator"
@@ -59,12 +59,12 @@ def fail(area: str, text: str, remedy: str = "") -> Check:
     return Check(area=area, state=CheckState.FAIL, text=text, remedy=remedy)
 
 
-async def guarded(area: str, checking: Awaitable[list[Check]], subject: str = "") -> list[Check]:
+async def catch_check_errors(area: str, checking: Awaitable[list[Check]], subject: str = "") -> list[Check]:
     """Awaits `checking` and returns its results. An exception becomes one result, so that other checks continue."""
     try:
         return await checking
     except Exception as error:
-        text = f"{subject}: {cause(error)}" if subject else cause(error)
-        if forbidden(error):
+        text = f"{subject}: {describe_error(error)}" if subject else describe_error(error)
+        if is_forbidden(error):
             return [warn(area, f"not checked: {text}", AS_ADMINISTRATOR)]
         return [fail(area, text, "check the API server and its address")]

@@ -9,10 +9,10 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import Clusters
 from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients, forbidden
+from worker.cli.clients import CliClients, is_forbidden
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.doctor.orders import restarts
-from worker.cli.names import some
+from worker.cli.names import join_truncated
 from worker.cli.orders import Order
 from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.reconcile.naming import WATCHER_LEASE
@@ -31,7 +31,7 @@ async def is_tenant(clients: CliClients) -> bool:
             try:
                 await cluster.list(kind, namespace, name=WATCHER_LEASE, metadata_only=True)
             except ClusterError as error:
-                if forbidden(error):
+                if is_forbidden(error):
                     continue
             return False
         return True
@@ -48,7 +48,7 @@ async def checks(clients: CliClients, namespace: str | None) -> list[Check]:
 
 async def _check_orders(clusters: Clusters, clients: CliClients, namespace: str) -> list[Check]:
     kinds = [kind for kind in clients.kinds.values() if kind != CONTROL_PLANE]
-    listed = await orders.listed(clusters, kinds, namespace, MANAGEMENT)
+    listed = await orders.list_orders(clusters, kinds, namespace, MANAGEMENT)
     if not listed.answered:
         return [
             warn(
@@ -77,4 +77,4 @@ def _is_overlooked(order: Order) -> bool:
 
 
 def _join_order_names(listed: list[Order]) -> str:
-    return some([f"{order.kind}/{order.name}" for order in listed])
+    return join_truncated([f"{order.kind}/{order.name}" for order in listed])

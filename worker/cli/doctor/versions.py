@@ -77,20 +77,20 @@ SYSTEMS = (
 )
 
 
-async def of_kubernetes(cluster: Cluster) -> list[Check]:
+async def check_kubernetes(cluster: Cluster) -> list[Check]:
     with suppress(ClusterError):
         return KUBERNETES.checks(await cluster.server_version(), f"cluster {cluster.name or 'management'}")
     return []
 
 
-async def of_temporal(client: Client) -> list[Check]:
+async def check_temporal(client: Client) -> list[Check]:
     with suppress(RPCError):
         info = await client.workflow_service.get_system_info(GetSystemInfoRequest())
         return TEMPORAL.checks(info.server_version, "server")
     return []
 
 
-async def of_workloads(cluster: Cluster) -> list[Check]:
+async def check_workloads(cluster: Cluster) -> list[Check]:
     """Checks each version that a Deployment or StatefulSet runs. An image that several run is checked once."""
     sources: dict[tuple[SupportedSystem, str], str] = {}
     running = [workload for workload in await workloads.read(cluster) if workload.replicas]
@@ -123,7 +123,7 @@ async def no_deployments(cluster: Cluster) -> bool:
     return False
 
 
-def unknown(checks: Sequence[Check], *, outside: bool = False) -> list[Check]:
+def report_unknown_versions(checks: Sequence[Check], *, outside: bool = False) -> list[Check]:
     """Returns one result for all systems whose version none of the `checks` has found.
 
     outside  the operators run outside the cluster, so there is no image to read and no warning

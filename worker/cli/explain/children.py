@@ -27,14 +27,14 @@ from workflows.api.kinds import (
     VAULT_DYNAMIC_SECRET,
     Kind,
 )
-from workflows.api.meta import Meta, Model, find
+from workflows.api.meta import Meta, Model, find_condition
 from workflows.children.declared import ChildLocation
 from workflows.declaration.kind import OrderKind
 from workflows.delivery.secret import delivered_name
 from workflows.keystone import korc, projects
 from workflows.keystone.resync import record
 from workflows.reconcile.naming import LABEL_LIMIT
-from workflows.reconcile.observed import child_of
+from workflows.reconcile.observed import parse_child
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import OwnershipMarks
 from workflows.reconcile.times import rfc3339
@@ -63,7 +63,7 @@ class SearchScope:
     labelled: bool = True
 
 
-def resources(kinds: Iterable[OrderKind], *places: ChildLocation) -> tuple[Kind, ...]:
+def child_kinds_in(kinds: Iterable[OrderKind], *places: ChildLocation) -> tuple[Kind, ...]:
     """Returns the Kubernetes kinds of the children that orders of these `kinds` have in these `places`."""
     declared = (children for kind in kinds for children in kind.children)
     return tuple(dict.fromkeys(children.resource for children in declared if children.beside in places))
@@ -89,7 +89,7 @@ async def search(
 def _is_fetched_secret(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) -> bool:
     """True for the Secret that External Secrets delivers. Older releases left it without labels."""
     beside = meta.namespace == ref.namespace and meta.name == delivered_name(ref)
-    return kind is SECRET and EXTERNAL_SECRET in resources([order], ChildLocation.ORDER) and beside
+    return kind is SECRET and EXTERNAL_SECRET in child_kinds_in([order], ChildLocation.ORDER) and beside
 
 
 async def _list_in_scope(place: SearchScope, kind: Kind, marks: OwnershipMarks, gaps: MissingSections) -> list[Object]:
@@ -104,14 +104,14 @@ async def _list_in_scope(place: SearchScope, kind: Kind, marks: OwnershipMarks, 
     return []
 
 
-def on_management(order: OrderKind, management: Cluster, namespace: str | None) -> SearchScope:
+def management_scope(order: OrderKind, management: Cluster, namespace: str | None) -> SearchScope:
     """Returns the place of any labelled child or claim in this namespace. None searches all namespaces."""
-    return SearchScope(management, namespace, (*resources([order], *ChildLocation), LEASE))
+    return SearchScope(management, namespace, (*child_kinds_in([order], *ChildLocation), LEASE))
 
 
 def explained_child(kind: Kind, cluster: str, raw: Object) -> ExplainedChild:
     """Derives a child's state from its object."""
-    child = child_of(kind, raw)
+    child = parse_child(kind, raw)
     meta = child.metadata
     state, message = _state_and_message(kind, child, raw)
     if child.deleting:
@@ -141,7 +141,7 @@ def _state_and_message(kind: Kind, child: Child, raw: Object) -> tuple[str, str]
         return (
             ("ready", _retention_remark(child)) if korc.up_to_date(child) else ("waiting", korc.latest_message(child))
         )
-    ready = find(child.status.conditions, "Ready")
+    ready = find_condition(child.status.conditions, "Ready")
     if ready is None:
         if not kind.group or kind == VAULT_DYNAMIC_SECRET:
             # Core kinds and VaultDynamicSecrets have no status, so only report that the object exists.

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from activities.clients.errors import NotServed
-from worker.cli.clients import cause, forbidden
+from worker.cli.clients import describe_error, is_forbidden
 
 
 class MissingSections:
@@ -32,10 +32,10 @@ class MissingSections:
         try:
             yield
         except Exception as error:
-            if own_login and (forbidden(error) or isinstance(error, NotServed)):
+            if own_login and (is_forbidden(error) or isinstance(error, NotServed)):
                 self.hidden.add(part)
             else:
-                self.failed.setdefault(part, cause(error))
+                self.failed.setdefault(part, describe_error(error))
 
     @property
     def problems(self) -> tuple[str, ...]:

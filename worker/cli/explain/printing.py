@@ -10,12 +10,12 @@ from rich.console import Console
 from worker.cli import lookup, show
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.clients import CliClients
-from worker.cli.errors import complain
+from worker.cli.errors import print_stderr
 from worker.cli.explain import report, runs
 from worker.cli.explain.children import ExplainedChild
 from worker.cli.explain.report import ExplainedCondition, ExplainReport
 from worker.cli.explain.runs import ExplainedRun, ExplainedStep
-from worker.cli.orders import Order, age, dated
+from worker.cli.orders import Order, age, format_time_with_distance
 from worker.cli.rotations import CredentialDates, describe_expiry
 from worker.cli.show import Row, styled
 from workflows.api.kinds import CONTROL_PLANE
@@ -29,9 +29,9 @@ _STATE_COLOURS = {"ready": "green", "there": "green", "failed": "red", "deleting
 
 
 async def run(clients: CliClients, *, ref: OrderRef, output: str) -> int:
-    explained = await report.explained(clients, ref)
+    explained = await report.build_report(clients, ref)
     if output in show.DATA:
-        show.data(explained, output)
+        show.print_data(explained, output)
     else:
         print_report(show.console(), explained)
     return 0 if explained.order and not explained.failed else 1
@@ -52,7 +52,7 @@ def print_report(out: Console, explained: ExplainReport) -> None:
     if explained.run:
         _print_run(out, explained.run)
     for problem in explained.problems:
-        complain(problem)
+        print_stderr(problem)
 
 
 def _print_title(out: Console, title: str) -> None:
@@ -110,7 +110,7 @@ def _describe_credential(credential: CredentialDates) -> str:
         "expired" if has_expired else "expires": credential.expires,
     }
     parts = [f"generation {credential.generation}"] if credential.generation else []
-    parts += [f"{title} {dated(at)}" for title, at in dates.items() if at]
+    parts += [f"{title} {format_time_with_distance(at)}" for title, at in dates.items() if at]
     return ", ".join(parts)
 
 

@@ -17,7 +17,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
 from worker.cli import lookup, orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients, cause
+from worker.cli.clients import CliClients, describe_error
 from worker.cli.consumers import stale
 from worker.cli.explain import children, runs
 from worker.cli.explain.children import ExplainedChild
@@ -83,7 +83,7 @@ class ExplainReport(Model):
     unserved: bool = Field(False, exclude=True)
 
 
-async def explained(clients: CliClients, ref: OrderRef) -> ExplainReport:
+async def build_report(clients: CliClients, ref: OrderRef) -> ExplainReport:
     """Returns the report. Raises if an order of the management cluster cannot be read; other errors are in `unread`."""
     clusters = await clients.clusters()
     kind = clients.registry[ref.kind]
@@ -109,7 +109,7 @@ async def explained(clients: CliClients, ref: OrderRef) -> ExplainReport:
         children=tuple(its_children),
         run=run,
         unread=gaps.lines,
-        suggestions=await lookup.similar(clients, ref) if is_absent else (),
+        suggestions=await lookup.similar_orders(clients, ref) if is_absent else (),
         failed=tuple(gaps.failed),
         problems=gaps.problems,
         partial=bool(gaps.hidden),
@@ -158,7 +158,7 @@ async def _find_stale_workloads(
     try:
         return await stale.find(clients, [order]), ()
     except ClusterError as error:
-        return [], (stale.skipped_in([order.namespace], error),)
+        return [], (stale.skipped_namespaces_message([order.namespace], error),)
 
 
 def _conditions(ref: OrderRef, raw: Object) -> tuple[ExplainedCondition, ...]:
@@ -193,11 +193,11 @@ async def _find_children(
 ) -> list[ExplainedChild]:
     if raw is None:
         # The order does not exist, so its ControlPlane is unknown. Search all namespaces for its children.
-        places = [children.on_management(kind, clusters.management, None)]
+        places = [children.management_scope(kind, clusters.management, None)]
     else:
         places = await _plane_search_scopes(kind, clusters, raw, gaps)
     places.append(
-        children.SearchScope(home, ref.namespace, children.resources([kind], ChildLocation.ORDER), labelled=False)
+        children.SearchScope(home, ref.namespace, children.child_kinds_in([kind], ChildLocation.ORDER), labelled=False)
     )
     return await children.search(kind, places, ref, raw["metadata"]["uid"] if raw else "", gaps)
 
@@ -208,13 +208,13 @@ async def _plane_search_scopes(
     """Returns where the order's children may be beside its plane, and beside that plane's Keystone."""
     management = clusters.management
     namespace, name = plane_of(raw)
-    places = [children.on_management(kind, management, namespace)]
+    places = [children.management_scope(kind, management, namespace)]
     plane = await _read_plane(management, namespace, name, gaps)
     if plane is None:
         return places
     if plane.keystone_namespace != namespace:
-        places.append(children.on_management(kind, management, plane.keystone_namespace))
-    beside_keystone = children.resources([kind], ChildLocation.KEYSTONE)
+        places.append(children.management_scope(kind, management, plane.keystone_namespace))
+    beside_keystone = children.child_kinds_in([kind], ChildLocation.KEYSTONE)
     if beside_keystone and plane.keystone_cluster:
         with gaps.reading("Keystone's cluster"):
             cluster = await clusters.get(plane.keystone_cluster)
@@ -244,7 +244,11 @@ async def _find_latest_run(
             run = await runs.run_of(await clients.temporal(), ref.workflow_id)
     except Exception as error:
         if is_named:
-            why = f"Temporal at {address} did not respond in time" if isinstance(error, TimeoutError) else cause(error)
+            why = (
+                f"Temporal at {address} did not respond in time"
+                if isinstance(error, TimeoutError)
+                else describe_error(error)
+            )
             gaps.notes.append(f"workflow steps are not shown: {why}")
         return None, False
     if run is None:

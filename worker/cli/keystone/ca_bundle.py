@@ -19,7 +19,7 @@ from requests.utils import DEFAULT_CA_BUNDLE_PATH
 from urllib3.util import create_urllib3_context
 
 from activities.clients import text_files
-from worker.cli.errors import CommandError, complain
+from worker.cli.errors import CommandError, print_stderr
 
 MOST_BYTES = 128 * 1024 - len("cacert=\0")
 """Linux does not start a process that has a longer environment variable."""
@@ -49,7 +49,7 @@ def check(path: str) -> None:
         raise CommandError(f"the cacert {path} cannot be read: {error.strerror}") from None
 
 
-def whole(path: str, option: str = "--whole-cacert") -> CaBundle:
+def read_whole_bundle(path: str, option: str = "--whole-cacert") -> CaBundle:
     """Returns all certificates of the bundle, without a private key that the file may have. Raises CommandError."""
     pem = _certificates(path)
     if not _fits_size_limit(pem):
@@ -57,7 +57,7 @@ def whole(path: str, option: str = "--whole-cacert") -> CaBundle:
     return CaBundle(pem, f"all certificates in {path}")
 
 
-def needed(path: str, auth_url: str, catalog_url: str) -> CaBundle:
+def read_needed_certificates(path: str, auth_url: str, catalog_url: str) -> CaBundle:
     """Returns the certificates of the bundle that Keystone's two addresses need. Raises CommandError."""
     certificates = _from_bundle(auth_url, path)
     if not certificates:
@@ -69,9 +69,11 @@ def needed(path: str, auth_url: str, catalog_url: str) -> CaBundle:
         if not of_catalog:
             doubt = f"warning: cannot reach or verify the catalog endpoint {catalog_url} (used by K-ORC) from here"
             if _fits_size_limit(_certificates(path)):
-                complain(f"{doubt}, so the whole CA bundle is kept")
-                return whole(path)
-            complain(f"{doubt}. If it uses a different CA, put both CAs in the OS_CACERT file and add --whole-cacert")
+                print_stderr(f"{doubt}, so the whole CA bundle is kept")
+                return read_whole_bundle(path)
+            print_stderr(
+                f"{doubt}. If it uses a different CA, put both CAs in the OS_CACERT file and add --whole-cacert"
+            )
 
     kept = list(dict.fromkeys(certificates))
     count = "1 certificate" if len(kept) == 1 else f"{len(kept)} certificates"

@@ -16,7 +16,7 @@ from openstack.exceptions import ConfigException
 
 from worker.cli.errors import CommandError
 from worker.cli.keystone import ca_bundle
-from worker.cli.keystone.loader import QUOTE, Loader
+from worker.cli.keystone.loader import QUOTE, CloudConfigLoader
 
 _AUTH = (
     "auth_url", "username", "user_id", "password", "user_domain_name", "user_domain_id",
@@ -71,7 +71,7 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
     cloud, source, overridden = _load_cloud(name or os.environ.get("OS_CLOUD", "").strip() or None)
     config = cloud.config
     given = _auth_fields(config)
-    auth_url = versioned(given.pop("auth_url", ""))
+    auth_url = with_v3_path(given.pop("auth_url", ""))
     type_ = config.get("auth_type") or "password"
     if type_ not in _TYPES:
         raise CommandError(f"auth_type {type_} is not supported: use a password or an application credential")
@@ -104,7 +104,7 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
 def of_entry(entry: Mapping[str, Any], ca_file: str) -> AdminCloud:
     """Returns the login of one cloud in a Secret's clouds.yaml. Its paths, plugins and profiles are ignored."""
     auth = _auth_fields(entry)
-    auth_url = versioned(auth.pop("auth_url", ""))
+    auth_url = with_v3_path(auth.pop("auth_url", ""))
     return AdminCloud(auth_url, {**auth, **_default_domains(auth, entry)}, region="", interface="", ca_file=ca_file)
 
 
@@ -119,7 +119,7 @@ def _load_cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
     # Keep secrets away from the openstacksdk loader, which would expand braces in them. They are added back below.
     secrets = {key: variables.pop(key) for key in SECRETS if variables.get(key)}
     try:
-        loader = Loader(override_defaults={"interface": ""})
+        loader = CloudConfigLoader(override_defaults={"interface": ""})
         # Exclude the two clouds that the loader adds itself: one for the OS_* variables, and the placeholder
         # `defaults`.
         in_files = [known for known in loader.get_cloud_names() if known not in (loader.envvar_key, "defaults")]
@@ -193,7 +193,7 @@ def _only_cloud(clouds: list[str]) -> str:
     return clouds[0]
 
 
-def _describe_known_clouds(loader: Loader, clouds: list[str]) -> str:
+def _describe_known_clouds(loader: CloudConfigLoader, clouds: list[str]) -> str:
     if not (clouds or loader.config_filename):
         return (
             "no clouds.yaml was found in the current directory, in ~/.config/openstack, in /etc/openstack or at"
@@ -249,7 +249,7 @@ def _with_secret(auth: dict[str, str]) -> dict[str, str]:
     return {**auth, "password": getpass.getpass("Admin password: ")}
 
 
-def versioned(url: str, fault: str = "the cloud needs an auth_url") -> str:
+def with_v3_path(url: str, fault: str = "the cloud needs an auth_url") -> str:
     """Returns Keystone's URL with the path ending in /v3. Raises CommandError if it is no such URL."""
     try:
         parts = urlsplit(url.strip())

@@ -25,7 +25,7 @@ _SPECIAL_SPACE = re.compile("[\u00a0\u2000-\u200b\u202f\u3000]")
 _GUESSED = tuple(_TAG + name for name in ("int", "float", "bool", "timestamp", "value"))
 
 
-class Loader(OpenStackConfig):
+class CloudConfigLoader(OpenStackConfig):
     """Reads the files by `_parse_file`, and raises CommandError for a broken one."""
 
     def _load_yaml_json_file(self, filelist: list[str]) -> tuple[str, dict[str, Any]] | tuple[None, None]:

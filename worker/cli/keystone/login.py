@@ -130,7 +130,7 @@ def can_become_inactive(session: Session, cloud: AdminCloud, user_id: str) -> bo
     return not options.get("ignore_user_inactivity")
 
 
-def exemption(cloud: AdminCloud, user_id: str) -> str:
+def inactivity_exemption_advice(cloud: AdminCloud, user_id: str) -> str:
     """Returns the remedy for `INACTIVITY`."""
     body = '{"user":{"options":{"ignore_user_inactivity":true}}}'
     return (

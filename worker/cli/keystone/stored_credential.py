@@ -24,7 +24,7 @@ async def record_of(management: Cluster, plane: ControlPlane) -> probed_login.Pr
     """Returns the admin login that last passed its probe. None unless c5c3-orders has served the plane."""
     if not plane.external:
         return None
-    return probed_login.on_lease(await management.get(LEASE, plane.namespace, probed_login.lease_name(plane)))
+    return probed_login.record_from_lease(await management.get(LEASE, plane.namespace, probed_login.lease_name(plane)))
 
 
 @asynccontextmanager

@@ -10,7 +10,7 @@ from rich.console import Console
 from worker.cli import lookup, show
 from worker.cli.arguments import MANAGEMENT, Selection
 from worker.cli.clients import CliClients
-from worker.cli.errors import complain
+from worker.cli.errors import print_stderr
 from worker.cli.listing import selecting, watch
 from worker.cli.listing.selecting import Filter
 from worker.cli.listing.table import Table, row_of
@@ -22,7 +22,7 @@ async def run(
     clients: CliClients, *, selection: Selection, not_ready: bool, reason: str | None, follow: bool, output: str
 ) -> int:
     wanted = Filter(selection, not_ready, reason or "")
-    unfiltered = await selecting.selected(clients, selection)
+    unfiltered = await selecting.list_selected(clients, selection)
     listed = unfiltered.model_copy(update={"orders": tuple(filter(wanted.matches, unfiltered.orders))})
     if follow and listed.answered:
         selecting.report_unread(listed, selection, clients.settings)
@@ -32,7 +32,7 @@ async def run(
 
     absent = _absent_names(selection, unfiltered)
     if output in show.DATA:
-        show.data(listed, output)
+        show.print_data(listed, output)
     else:
         if output == "name":
             for order in listed.orders:
@@ -43,7 +43,7 @@ async def run(
             print(_no_orders_message(selection, unfiltered))
         selecting.report_unread(listed, selection, clients.settings)
     for kind, name in absent:
-        complain(f"error: {await _not_found(clients, selection, kind, name)}")
+        print_stderr(f"error: {await _not_found(clients, selection, kind, name)}")
     return 1 if listed.failed or absent else 0
 
 
@@ -73,5 +73,6 @@ async def _not_found(clients: CliClients, selection: Selection, kind: str, name:
     cluster = "" if selection.cluster in ("all", MANAGEMENT) else selection.cluster
     ref = OrderRef(kind=kind, cluster=cluster, namespace=selection.namespace, name=name)
     return (
-        f"there is no {kind} {name!r}{selection.in_namespace}{lookup.did_you_mean(await lookup.similar(clients, ref))}"
+        f"there is no {kind}"
+        f" {name!r}{selection.in_namespace}{lookup.did_you_mean(await lookup.similar_orders(clients, ref))}"
     )

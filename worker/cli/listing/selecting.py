@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT, Selection
 from worker.cli.clients import CliClients, CommandLineSettings
-from worker.cli.errors import complain
+from worker.cli.errors import print_stderr
 from worker.cli.orders import TARGETS, FailedList, Order, OrderList, OrderSource
 from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.reconcile import settings
@@ -40,9 +40,9 @@ def _is_of_plane(order: Order, plane: str) -> bool:
     return plane in (key, key.partition("/")[2])
 
 
-async def selected(clients: CliClients, selection: Selection) -> OrderList:
+async def list_selected(clients: CliClients, selection: Selection) -> OrderList:
     """Lists the selected kinds, clusters, namespace and labels. The caller applies a `Filter` for the rest."""
-    listed = await orders.listed(await clients.clusters(), *_scope(clients, selection))
+    listed = await orders.list_orders(await clients.clusters(), *_scope(clients, selection))
     if selection.kinds:
         return listed
     unread = tuple(failure for failure in listed.unread if not _is_expected(clients, failure))
@@ -63,30 +63,32 @@ def report_unread(listed: OrderList, selection: Selection, given: CommandLineSet
         elif failure.unserved and failure.cluster == MANAGEMENT:
             undefined.append(failure.what)
         else:
-            complain(failure.sentence)
+            print_stderr(failure.sentence)
     if undefined and listed.answered:
         # Some CRDs exist, so the operator is installed. Do not suggest `install`, which would replace its role bindings
         # if it runs in another namespace.
-        complain(f"error: the CRDs for {', '.join(undefined)} are not installed. `c5c3-orders doctor` shows the fix")
+        print_stderr(
+            f"error: the CRDs for {', '.join(undefined)} are not installed. `c5c3-orders doctor` shows the fix"
+        )
     elif undefined:
         serve = given.serve_planes or "NAMESPACE"
         command = settings.install_command(serve, given.operator_namespace, given.cluster_options)
-        complain(f"error: the order CRDs are not installed. Install the Helm chart, or run: {command}")
+        print_stderr(f"error: the order CRDs are not installed. Install the Helm chart, or run: {command}")
     if not hidden:
         return
     if not listed.answered and selection.namespace:
-        complain(
+        print_stderr(
             f"error: you do not have permission to list these orders{selection.in_namespace}. Check the namespace name,"
             " or ask for access"
         )
     elif not listed.answered:
-        complain(
+        print_stderr(
             "error: you do not have permission to list these orders. Use -n NAMESPACE with a namespace that you have"
             " access to"
         )
     elif hidden != ["target clusters"]:
         # Print nothing if only target clusters are hidden, because tenants never have access to their registrations.
-        complain(f"not shown, because you have no access: {', '.join(hidden)}")
+        print_stderr(f"not shown, because you have no access: {', '.join(hidden)}")
 
 
 def _is_expected(clients: CliClients, unread: FailedList) -> bool:

@@ -69,7 +69,7 @@ class Table:
         return _total_width([max(widths[title], self._widths[title]) for title in widths]) <= self._width
 
     def header(self) -> Text:
-        line = show.aligned([Text(title) for title in self._widths], list(self._widths.values()))
+        line = show.align_cells([Text(title) for title in self._widths], list(self._widths.values()))
         line.rstrip()
         line.stylize("bold")
         return line
@@ -79,7 +79,7 @@ class Table:
         for title, width in self._column_widths([row], self._layout).items():
             self._widths[title] = max(self._widths[title], width)
         cells = [show.styled(_cell(row, title, self._layout)) for title in self._widths]
-        line = show.aligned(cells, list(self._widths.values()))
+        line = show.align_cells(cells, list(self._widths.values()))
         line.rstrip()
         return [line, *self._lines_below(row)]
 
@@ -91,7 +91,7 @@ class Table:
         if not parts:
             return []
         room = self._width - len(_INDENT)
-        lines = show.wrapped(show.styled(": ".join(parts)), room)
+        lines = show.wrap_lines(show.styled(": ".join(parts)), room)
         # Truncate long messages, because during an outage every order has one.
         if len(lines) > _MESSAGE_LINES:
             lines = [*lines[: _MESSAGE_LINES - 1], Text("… (-o wide shows the rest)", "dim")]

@@ -13,7 +13,7 @@ from contextlib import aclosing, suppress
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
 from worker.cli import orders, show
-from worker.cli.errors import complain
+from worker.cli.errors import print_stderr
 from worker.cli.listing.table import Table, row_of
 from worker.cli.orders import FailedList, Order, OrderList, OrderSource
 from workflows.api.meta import Model
@@ -49,7 +49,7 @@ class EventPrinter:
             print(event.model_dump_json(by_alias=True), flush=True)
         elif self._output == "yaml":
             print("---")
-            show.data(event, "yaml")
+            show.print_data(event, "yaml")
         elif self._output == "name":
             print(event.order.kubectl_name(self._namespace), flush=True)
         else:
@@ -113,7 +113,7 @@ class OrderWatch:
                 listed = await cluster.list(source.kind, source.namespace, labels=source.selector)
                 version = listed["metadata"]["resourceVersion"]
             except Exception as error:
-                unread = orders.unread_of(source.cluster, source.kind.plural, error)
+                unread = orders.failed_list(source.cluster, source.kind.plural, error)
                 if unread.forbidden:
                     return
                 self._handle_failure(unread)
@@ -121,7 +121,7 @@ class OrderWatch:
             else:
                 if list_has_failed and source.cluster in self._failing:
                     self._failing.discard(source.cluster)
-                    complain(f"{source.cluster}: reconnected")
+                    print_stderr(f"{source.cluster}: reconnected")
                 list_has_failed = False
                 # Ignore a broken watch. The loop lists again, and reports an error only if that fails too.
                 with suppress(Exception):
@@ -161,4 +161,4 @@ class OrderWatch:
     def _handle_failure(self, unread: FailedList) -> None:
         if not unread.forbidden and unread.cluster not in self._failing:
             self._failing.add(unread.cluster)
-            complain(f"{unread.sentence}; retrying")
+            print_stderr(f"{unread.sentence}; retrying")

@@ -12,7 +12,7 @@ import click
 from click import Argument, Option
 
 from worker.cli import arguments, verbs
-from worker.cli.errors import complain
+from worker.cli.errors import print_stderr
 
 if TYPE_CHECKING:
     from activities.clients.kube.cluster import Object
@@ -356,7 +356,7 @@ def _service(
 
     described = service.Service(**given)
     for warning in pod.warnings(described):
-        complain(f"warning: {warning}")
+        print_stderr(f"warning: {warning}")
     if env:
         text = printing.as_yaml([pod.spec(described)])
     elif as_deployment:
@@ -379,5 +379,5 @@ def _deployment(
     if service.name[0].isdigit():
         raise click.UsageError("With --deployment, NAME must start with a letter, because it also names a Service.")
     for warning in deployment.warnings(service):
-        complain(f"warning: {warning}")
+        print_stderr(f"warning: {warning}")
     return deployment.manifests(service, deployment.Server(image=image, command=command, port=port, replicas=replicas))

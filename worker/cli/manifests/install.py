@@ -14,7 +14,7 @@ import yaml
 
 from activities.clients.kube.cluster import Object
 from worker.cli import FILES
-from worker.cli.errors import CommandError, complain
+from worker.cli.errors import CommandError, print_stderr
 from worker.cli.manifests import printing
 from workflows.api.kinds import CONTROL_PLANE, Kind
 
@@ -42,7 +42,7 @@ def manifests(*, serve: Sequence[str], operator_namespace: str, kubeconfig: Path
         objects += [_binding_for(binding, namespace) for namespace in serve]
         unlabelled += [policy, idle_binding]
     else:
-        complain(
+        print_stderr(
             "warning: without --serve NAMESPACE, the output omits the resources for managing ControlPlanes. Orders"
             " will work only if CobaltCore is installed"
         )
@@ -63,11 +63,11 @@ def _control_plane_crd(kubeconfig: Path | None, context: str | None) -> list[Obj
     try:
         live = printing.read(_DEFINITION, None, ours["metadata"]["name"], kubeconfig, context)
     except printing.Unreachable as error:
-        complain(f"warning: the cluster was not checked ({error}). Do not apply this where CobaltCore is installed")
+        print_stderr(f"warning: the cluster was not checked ({error}). Do not apply this where CobaltCore is installed")
         return [ours]
     if live is None or _description(live) == _description(ours):
         return [ours]
-    complain(f"omitting the {CONTROL_PLANE.kind} CRD, because the cluster already has the one from CobaltCore")
+    print_stderr(f"omitting the {CONTROL_PLANE.kind} CRD, because the cluster already has the one from CobaltCore")
     return []
 
 

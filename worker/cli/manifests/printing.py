@@ -13,7 +13,7 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.kubeconfig import BadKubeconfig
 from worker.cli import kubeconfig as kubeconfigs
-from worker.cli.errors import complain
+from worker.cli.errors import print_stderr
 from workflows.api import kinds
 from workflows.api.kinds import Kind
 
@@ -49,7 +49,7 @@ def orders_yaml(orders: Sequence[Object], kubeconfig: Path | None, context: str 
         return as_yaml([namespace_object(namespace), *orders])
     with suppress(Unreachable):
         if read(kinds.NAMESPACE, None, namespace, kubeconfig, context) is None:
-            complain(
+            print_stderr(
                 f"warning: the cluster has no namespace {namespace}. Add --with-namespace, or select another with -n"
             )
     return as_yaml(orders)

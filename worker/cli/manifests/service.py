@@ -7,7 +7,7 @@ from pathlib import PurePosixPath
 
 from activities.clients.kube.cluster import Object
 from worker.cli.manifests import printing
-from worker.cli.manifests.service_types import Settings, settings_for
+from worker.cli.manifests.service_types import ServiceTypeSettings, settings_for
 from workflows.api import kinds
 from workflows.api.secret import ENV, URL
 
@@ -37,7 +37,7 @@ class Service:
         return self.credential_type == "Password"
 
     @property
-    def settings(self) -> Settings:
+    def settings(self) -> ServiceTypeSettings:
         return settings_for(self.service_type)
 
     @property

@@ -9,7 +9,7 @@ from os_service_types import ServiceTypes
 
 
 @dataclass(frozen=True, kw_only=True)
-class Settings:
+class ServiceTypeSettings:
     """The settings of one type of service. A section is written as the prefix of its variables.
 
     port            the conventional port of its API
@@ -64,20 +64,20 @@ _NOVA_BEFORE_START = (
 _SEND_SERVICE_TOKEN = {"OS_SERVICE_USER__SEND_SERVICE_USER_TOKEN": "true"}
 
 _SETTINGS = {
-    "placement": Settings(
+    "placement": ServiceTypeSettings(
         port=8778,
         migrate=("placement-manage db sync",),
         databases={"db": "OS_PLACEMENT_DATABASE__CONNECTION"},
     ),
-    "image": Settings(
+    "image": ServiceTypeSettings(
         port=9292,
         migrate=("glance-manage db sync",),
         # Select the Keystone pipeline, because Glance's default validates no tokens, so its policy denies every
         # request.
         values={"OS_PASTE_DEPLOY__FLAVOR": "keystone"},
     ),
-    "key-manager": Settings(port=9311, migrate=("barbican-manage db upgrade",)),
-    "compute": Settings(
+    "key-manager": ServiceTypeSettings(port=9311, migrate=("barbican-manage db upgrade",)),
+    "compute": ServiceTypeSettings(
         port=8774,
         migrate=_NOVA_MIGRATE,
         before_start=_NOVA_BEFORE_START,
@@ -93,7 +93,7 @@ _SETTINGS = {
             "OS_CINDER__OS_REGION_NAME",
         ),
     ),
-    "block-storage": Settings(
+    "block-storage": ServiceTypeSettings(
         port=8776,
         migrate=("cinder-manage db sync",),
         needs_vhost=True,
@@ -102,21 +102,21 @@ _SETTINGS = {
         ca_files=("OS_DEFAULT__GLANCE_CA_CERTIFICATES_FILE",),
         regions=("OS_NOVA__REGION_NAME", "OS_GLANCE__REGION_NAME"),
     ),
-    "network": Settings(
+    "network": ServiceTypeSettings(
         port=9696,
         migrate=("neutron-db-manage upgrade heads",),
         needs_vhost=True,
         clients=("OS_NOVA", "OS_PLACEMENT"),
         regions=("OS_NOVA__REGION_NAME", "OS_PLACEMENT__REGION_NAME"),
     ),
-    "orchestration": Settings(
+    "orchestration": ServiceTypeSettings(
         port=8004, needs_vhost=True, trustee="OS_TRUSTEE", ca_files=("OS_CLIENTS_KEYSTONE__CA_FILE",)
     ),
 }
-_UNKNOWN = Settings(needs_database=False)
+_UNKNOWN = ServiceTypeSettings(needs_database=False)
 
 
-def settings_for(service_type: str) -> Settings:
+def settings_for(service_type: str) -> ServiceTypeSettings:
     """Returns the settings for an official type, such as `block-storage`, or for an alias, such as `volumev3`."""
     return _SETTINGS.get(ServiceTypes().get_all_types(service_type)[0], _UNKNOWN)
 

@@ -23,10 +23,10 @@ from worker.cli import prefixes, show
 from worker.cli.arguments import Assignment, ProjectName
 from worker.cli.clients import CliClients
 from worker.cli.commands import checked_settings, run_connected
-from worker.cli.errors import CommandError, complain, plain
+from worker.cli.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.keystone import login, stored_credential
 from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError
-from worker.cli.names import place, some
+from worker.cli.names import join_truncated, qualified_namespace
 from worker.cli.plane import live, projects, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, Change, EditEffect
 from workflows.api import probed_login
@@ -87,12 +87,12 @@ def run(
 
     edited, notes = run_connected(clients, edit)
     if output in show.DATA:
-        show.data(edited, output)
+        show.print_data(edited, output)
     else:
         for change in edited.changes:
-            print(plain(change.message) + (" (dry run)" if dry_run else ""), flush=True)
+            print(sanitize_line(change.message) + (" (dry run)" if dry_run else ""), flush=True)
     for note in notes:
-        complain(note)
+        print_stderr(note)
 
 
 async def assign(
@@ -122,8 +122,8 @@ async def assign(
             notes += await prefixes.notes(await target.clients.clusters(), after, change.namespace, change.cluster)
     # Do not warn about missing roles if the ControlPlane provides only databases and vhosts, which need none.
     if not has_only_infrastructure(plane["spec"]):
-        notes += _without_roles(edited, after)
-    return edited, [*notes, *_consequences(edited), *_managing_tool_warning(edited, plane)]
+        notes += _missing_role_notes(edited, after)
+    return edited, [*notes, *_consequence_notes(edited), *_managing_tool_warning(edited, plane)]
 
 
 async def unassign(
@@ -144,7 +144,7 @@ async def unassign(
     namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.has_parts)]
     remaining = _remaining_services(ControlPlane.model_validate(plane), [*namespaces, *withdraw_services])
     remaining += [f"warning: {text}" for text in AssignmentEditor.of(plane).left_under_prefix(entries)]
-    return edited, [*_consequences(edited), *remaining, *_managing_tool_warning(edited, plane)]
+    return edited, [*_consequence_notes(edited), *remaining, *_managing_tool_warning(edited, plane)]
 
 
 async def _read(target: _EditTarget) -> Object:
@@ -217,7 +217,7 @@ async def _check_roles(management: Cluster, plane: ControlPlane, entries: Sequen
         roles.refuse_privileged(role for role in entry.roles if current is None or role not in current.allowed_roles)
 
     listed = {role for entry in plane.spec.namespace_assignments for role in entry.allowed_roles}
-    new = [role for role in roles.named(entries) if role not in listed]
+    new = [role for role in roles.role_names_in(entries) if role not in listed]
     if not new:
         return
     try:
@@ -228,7 +228,7 @@ async def _check_roles(management: Cluster, plane: ControlPlane, entries: Sequen
     except roles.UnknownRole:
         raise
     except (CommandError, ClusterError) as error:
-        complain(f"warning: the roles were not looked up in Keystone: {error}")
+        print_stderr(f"warning: the roles were not looked up in Keystone: {error}")
 
 
 async def _find_projects(management: Cluster, plane: ControlPlane, named: Sequence[ProjectName]) -> list[ProjectName]:
@@ -245,7 +245,7 @@ async def _find_projects(management: Cluster, plane: ControlPlane, named: Sequen
     except (CommandError, ClusterError, KeystoneRequestError) as error:
         if not all(project.id for project in wanted):
             raise CommandError(f"cannot look up the project in Keystone, so specify --project-id: {error}") from None
-        complain(f"warning: the project ID was not checked in Keystone: {error}")
+        print_stderr(f"warning: the project ID was not checked in Keystone: {error}")
         return wanted
 
 
@@ -256,7 +256,7 @@ async def _keystone_session(management: Cluster, plane: ControlPlane) -> AsyncIt
         # Do not log in: Keystone may be rejecting the credential, and another attempt could lock the admin account.
         raise CommandError("the ControlPlane's admin credential is not ready")
     if record := await stored_credential.record_of(management, plane):
-        plane = probed_login.as_probed(plane, record)
+        plane = probed_login.with_verified_credential(plane, record)
     async with stored_credential.korcs_cloud(management, plane) as cloud:
         session, _ = await asyncio.to_thread(login.connect, cloud, _KEYSTONE_SECONDS)
         with closing(session.session):
@@ -265,11 +265,11 @@ async def _keystone_session(management: Cluster, plane: ControlPlane) -> AsyncIt
 
 def _shared_projects(consents: AssignmentEditor, entries: Sequence[Assignment]) -> list[str]:
     """Warns about each of the entries' projects that a further namespace may use."""
-    named = {place(entry.namespace, entry.cluster) for entry in entries}
+    named = {qualified_namespace(entry.namespace, entry.cluster) for entry in entries}
     warnings = []
     for project in dict.fromkeys(project for entry in entries for project in entry.projects):
         if others := [other for other in consents.allowed_to_use(project.id) if other not in named]:
-            warnings.append(f"warning: the project {project} is also assigned to {some(others)}")
+            warnings.append(f"warning: the project {project} is also assigned to {join_truncated(others)}")
     return warnings
 
 
@@ -281,30 +281,30 @@ async def _missing_places(target: _EditTarget, edited: EditResult) -> list[str]:
         with suppress(ClusterError):
             listed = (await target.management.list(NAMESPACE, metadata_only=True))["items"]
             if missing := namespaces - {namespace["metadata"]["name"] for namespace in listed}:
-                warnings.append(f"warning: there is no namespace {some(sorted(missing))} yet")
+                warnings.append(f"warning: there is no namespace {join_truncated(sorted(missing))} yet")
     if clusters := {change.cluster for change in added if change.cluster}:
         with suppress(ClusterError):
             if missing := clusters - set(await (await target.clients.clusters()).registered()):
-                warnings.append(f"warning: there is no registered cluster {some(sorted(missing))} yet")
+                warnings.append(f"warning: there is no registered cluster {join_truncated(sorted(missing))} yet")
     return warnings
 
 
-def _without_roles(edited: EditResult, plane: ControlPlane) -> list[str]:
+def _missing_role_notes(edited: EditResult, plane: ControlPlane) -> list[str]:
     """Warns about newly assigned namespaces that may order no role."""
     places = []
     for change in edited.changes:
         entry = plane.entry_named(change.namespace, change.cluster)
         if change.effect is EditEffect.ASSIGNED and entry and not entry.allowed_roles:
-            places.append(place(change.namespace, change.cluster))
+            places.append(qualified_namespace(change.namespace, change.cluster))
     if not places:
         return []
     return [
-        f"warning: no role is allowed for {some(places)}. To give a team access to its projects, assign"
+        f"warning: no role is allowed for {join_truncated(places)}. To give a team access to its projects, assign"
         f" {shlex.quote(f'{places[0]}=member')}"
     ]
 
 
-def _consequences(edited: EditResult) -> list[str]:
+def _consequence_notes(edited: EditResult) -> list[str]:
     notes = []
     if any(change.effect in (EditEffect.UNASSIGNED, EditEffect.SERVICES_WITHDRAWN) for change in edited.changes):
         notes.append(

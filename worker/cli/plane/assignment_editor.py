@@ -11,7 +11,7 @@ from typing import Any
 
 from worker.cli.arguments import Assignment, GroupName, ProjectName
 from worker.cli.errors import CommandError
-from worker.cli.names import place
+from worker.cli.names import qualified_namespace
 from workflows.api.controlplane import DEFAULT_DOMAIN
 from workflows.api.meta import Model
 from workflows.api.prefixes import matching_entry_names
@@ -164,7 +164,7 @@ class AssignmentEditor:
         for assignment in _merge_assignments(unassigned):
             entry = self.applying_to(assignment.namespace, assignment.cluster)
             if entry and not _matches(entry, assignment):
-                subject = place(assignment.namespace, assignment.cluster)
+                subject = qualified_namespace(assignment.namespace, assignment.cluster)
                 descriptions.append(
                     f"{subject} also matches {_qualified_namespace(entry)}, which has {_describe_permissions(entry)}"
                 )
@@ -274,7 +274,7 @@ class AssignmentEditor:
             removed_roles=removed_roles,
             removed_groups=removed_groups,
             removed_projects=removed_projects,
-            message=f"{place(subject.namespace, subject.cluster)}: {text}",
+            message=f"{qualified_namespace(subject.namespace, subject.cluster)}: {text}",
         )
         self.changes.append(change)
 
@@ -304,7 +304,7 @@ def _cluster(entry: Entry) -> str:
 
 
 def _qualified_namespace(entry: Entry) -> str:
-    return place(entry["namespace"], _cluster(entry))
+    return qualified_namespace(entry["namespace"], _cluster(entry))
 
 
 def _roles(entry: Entry) -> list[str]:
@@ -341,7 +341,8 @@ def _reject_same_name_project(assignment: Assignment, allowed: Iterable[ProjectN
     for earlier in allowed:
         if _same_name(earlier, project) and earlier.id != project.id:
             raise CommandError(
-                f"nothing was changed, because {place(assignment.namespace, assignment.cluster)} may use the project"
+                f"nothing was changed, because"
+                f" {qualified_namespace(assignment.namespace, assignment.cluster)} may use the project"
                 f" {earlier} with ID {earlier.id}, but a different project now has that name. If the original project"
                 f" was renamed, assign its new name. To allow the other project instead, add --project-id {project.id}"
             )

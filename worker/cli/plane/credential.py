@@ -17,15 +17,15 @@ from worker.cli.keystone.login import AdminIdentity
 from workflows.logins import clouds
 
 
-def needs_document(cloud: AdminCloud, admin: AdminIdentity) -> bool:
+def needs_clouds_yaml(cloud: AdminCloud, admin: AdminIdentity) -> bool:
     """True if the credential has to be stored as a `clouds.yaml`."""
     return not cloud.has_password or admin.user_domain != admin.project_domain
 
 
-def document(entry: clouds.Cloud, cloud: AdminCloud, admin: AdminIdentity) -> str:
+def render_clouds_yaml(entry: clouds.Cloud, cloud: AdminCloud, admin: AdminIdentity) -> str:
     """Returns a `clouds.yaml` with the name, URL, region and interface of `entry`, and the credential of `cloud`."""
     if cloud.has_password:
-        return clouds.login_by_id(entry, admin.user_id, cloud.auth["password"], admin.project_id)
+        return clouds.clouds_yaml_with_ids(entry, admin.user_id, cloud.auth["password"], admin.project_id)
     return clouds.credential_login(entry, admin.credential_id, cloud.auth[clouds.CREDENTIAL_SECRET])[clouds.DOCUMENT]
 
 

@@ -66,7 +66,7 @@ def plane() -> None:
         ),
         Option(
             ["--assign"],
-            type=arguments.assignment,
+            type=arguments.parse_assignment,
             multiple=True,
             metavar=_ENTRY,
             help="A namespace that may create orders, and the roles that it may request. Repeatable.",
@@ -131,7 +131,7 @@ def _update(name: str, namespace: str | None, **given: Any) -> None:
 def _edit_command(name: str, *options: Parameter) -> Callable[[Callable[..., None]], click.Command]:
     params = [
         Argument(["name"], metavar="PLANE"),
-        Argument(["entries"], type=arguments.assignment, nargs=-1, metavar=f"[{_ENTRY}]..."),
+        Argument(["entries"], type=arguments.parse_assignment, nargs=-1, metavar=f"[{_ENTRY}]..."),
         _NAMESPACE,
         *options,
         _DRY_RUN,
@@ -246,7 +246,7 @@ def _parse_plane_name(text: str, namespace_flag: str | None, given: dict[str, An
     namespace, _, name = text.rpartition("/")
     if namespace.lower() in ("controlplane", "controlplane.c5c3.io") and namespace != namespace_flag:
         namespace = ""
-    named = arguments.agreed("namespace", arguments.namespace(namespace), namespace_flag)
+    named = arguments.argument_or_flag("namespace", arguments.namespace(namespace), namespace_flag)
     return _namespace(named, given), name
 
 

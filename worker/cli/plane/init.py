@@ -19,13 +19,13 @@ from urllib.parse import urlsplit
 from activities.clients.kube.cluster import Object
 from worker.cli import prefixes
 from worker.cli.arguments import Assignment
-from worker.cli.errors import CommandError, complain
+from worker.cli.errors import CommandError, print_stderr
 from worker.cli.keystone import ca_bundle, config, login
 from worker.cli.keystone.ca_bundle import CaBundle
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.login import RESTRICTED, UNRESTRICT, AdminIdentity
 from worker.cli.manifests import printing
-from worker.cli.names import place, some
+from worker.cli.names import join_truncated, qualified_namespace
 from worker.cli.plane import credential, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, EditEffect
 from workflows.api.controlplane import ControlPlane
@@ -59,7 +59,7 @@ def manifests(
     context: str | None,
 ) -> str:
     """Logs in as the admin, and returns the YAML of the Secret and the ControlPlane. Raises CommandError."""
-    checked_roles = [] if any_role else roles.named(assign)
+    checked_roles = [] if any_role else roles.role_names_in(assign)
     roles.refuse_privileged(checked_roles)
     cloud = config.load(os_cloud, interface)
     session, token = login.connect(cloud)
@@ -71,10 +71,10 @@ def manifests(
     ca = _select_ca_bundle(cloud, admin, whole=whole_cacert)
     live = _live_plane(namespace, name, kubeconfig, context, required=keep_assigned)
 
-    complain(_summary(cloud, admin, ca))
+    print_stderr(_summary(cloud, admin, ca))
     _warn_about_login(cloud, admin, in_ldap=in_ldap, chose_interface=interface is not None)
     if can_lapse:
-        complain(f"warning: {login.INACTIVITY}; {login.exemption(cloud, admin.user_id)}")
+        print_stderr(f"warning: {login.INACTIVITY}; {login.inactivity_exemption_advice(cloud, admin.user_id)}")
     consents = _build_assignments(live, assign, allow_services, keep=keep_assigned)
     secret, plane = _secret_and_plane(name, namespace, cloud, admin, ca.pem)
     # Omit empty lists, so that `plane assign` can manage them while a GitOps tool applies the rest of the manifest.
@@ -83,7 +83,7 @@ def manifests(
     if consents.entries:
         plane["spec"]["namespaceAssignments"] = consents.entries
     if len(json.dumps(plane, separators=(",", ":"))) > _ANNOTATION_BYTES:
-        complain("warning: a ControlPlane of this size needs `kubectl apply --server-side --force-conflicts`")
+        print_stderr("warning: a ControlPlane of this size needs `kubectl apply --server-side --force-conflicts`")
     return printing.as_yaml([plane] if without_secret else [secret, plane])
 
 
@@ -94,8 +94,8 @@ def _select_ca_bundle(cloud: AdminCloud, admin: AdminIdentity, *, whole: bool) -
     if not cloud.ca_file:
         return public
     if whole:
-        return ca_bundle.whole(cloud.ca_file)
-    needed = ca_bundle.needed(cloud.ca_file, cloud.auth_url, admin.endpoints[cloud.interface])
+        return ca_bundle.read_whole_bundle(cloud.ca_file)
+    needed = ca_bundle.read_needed_certificates(cloud.ca_file, cloud.auth_url, admin.endpoints[cloud.interface])
     # REQUESTS_CA_BUNDLE is often set machine-wide, so do not pin the ControlPlane to a public root CA found that way.
     if "cacert" in cloud.assumed and ca_bundle.is_public(needed.pem):
         return public
@@ -118,15 +118,15 @@ def _summary(cloud: AdminCloud, admin: AdminIdentity, ca: CaBundle) -> str:
 
 def _warn_about_login(cloud: AdminCloud, admin: AdminIdentity, *, in_ldap: bool, chose_interface: bool) -> None:
     if admin.restricted:
-        complain(f"warning: {RESTRICTED}; {UNRESTRICT}")
+        print_stderr(f"warning: {RESTRICTED}; {UNRESTRICT}")
     if in_ldap:
-        complain(
+        print_stderr(
             f"warning: tenant users are created in the domain of the admin project, {admin.project_domain!r}. That"
             " domain seems to be in LDAP, where Keystone rejects new users with 403. Log in to a project in an SQL"
             " domain"
         )
     if cloud.service_region not in ("", admin.region):
-        complain(
+        print_stderr(
             f"warning: tenants receive region {admin.region!r} instead of {cloud.service_region!r}, because a"
             " ControlPlane uses one region for Keystone and all other services. To use"
             f" {cloud.service_region!r}, add an identity endpoint in that region and remove identity_region_name"
@@ -139,11 +139,11 @@ def _warn_about_login(cloud: AdminCloud, admin: AdminIdentity, *, in_ldap: bool,
         remedy = f"If tenants can reach it, confirm with --interface {cloud.interface}"
         if public:
             remedy += f", or use OS_AUTH_URL={public} and --interface public"
-        complain(
+        print_stderr(
             f"warning: tenants receive the {cloud.interface} interface, which they might not be able to reach. {remedy}"
         )
     elif cloud.interface == "public" and host != hosts["public"] and host in hosts.values():
-        complain(f"warning: tenants receive {cloud.auth_url}, which is not the public endpoint {public}")
+        print_stderr(f"warning: tenants receive {cloud.auth_url}, which is not the public endpoint {public}")
 
 
 def _live_plane(
@@ -167,16 +167,17 @@ def _build_assignments(
     consents.allow_services(allow_services)
     for change in consents.changes:
         if change.effect is EditEffect.ASSIGNED and is_prefix(change.namespace):
-            complain(prefixes.access_warning(change.namespace, change.cluster))
+            print_stderr(prefixes.access_warning(change.namespace, change.cluster))
     for description in consents.left_under_prefix(before.assignments):
-        complain(f"warning: applying this removes an entry, but {description}")
+        print_stderr(f"warning: applying this removes an entry, but {description}")
     if removed := sorted(_assignment_labels(before) - _assignment_labels(consents)):
-        complain(
-            f"warning: applying this can freeze the orders of {some(removed, _NAMED)}, which the live ControlPlane"
+        print_stderr(
+            f"warning: applying this can freeze the orders of {join_truncated(removed, _NAMED)},"
+            f" which the live ControlPlane"
             " allows. Add --keep-assigned to keep these assignments"
         )
     elif not (consents.entries or consents.services):
-        complain("warning: no namespace is assigned yet. Add --assign, or run `c5c3-orders plane assign` later")
+        print_stderr("warning: no namespace is assigned yet. Add --assign, or run `c5c3-orders plane assign` later")
     return consents
 
 
@@ -188,7 +189,7 @@ def _assignment_labels(consents: AssignmentEditor) -> set[str]:
     places = {f"{namespace} (services)" for namespace in consents.services}
     for entry in consents.entries:
         cluster = (entry.get("targetClusterRef") or {}).get("name")
-        named = place(entry["namespace"], cluster or "")
+        named = qualified_namespace(entry["namespace"], cluster or "")
         places.add(named)
         if entry.get("allowedGroups"):
             places.add(f"{named} (groups)")
@@ -208,7 +209,7 @@ def _secret_and_plane(
         "domainName": admin.project_domain,
         "cloudCredentialsRef": defaults.cred_ref,
     }
-    if not credential.needs_document(cloud, admin):
+    if not credential.needs_clouds_yaml(cloud, admin):
         secret_name, key = password_ref(defaults)
         fields["passwordSecretRef"] = {"name": secret_name, "key": key}
         secret = _secret(namespace, secret_name, {key: cloud.auth["password"], clouds.CACERT: ca})
@@ -216,7 +217,7 @@ def _secret_and_plane(
         entry = clouds.Cloud(
             name=defaults.cloud_name, auth_url=cloud.auth_url, region=admin.region, interface=cloud.interface
         )
-        values = {clouds.DOCUMENT: credential.document(entry, cloud, admin), clouds.CACERT: ca}
+        values = {clouds.DOCUMENT: credential.render_clouds_yaml(entry, cloud, admin), clouds.CACERT: ca}
         fields["passwordSecretRef"] = {"name": FILE_SECRET, "key": clouds.DOCUMENT}
         secret = _secret(namespace, FILE_SECRET, values)
     external: dict[str, Any] = {"authURL": cloud.auth_url, "endpointType": cloud.interface}

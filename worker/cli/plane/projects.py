@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from worker.cli.arguments import ProjectName
-from worker.cli.errors import CommandError, complain
+from worker.cli.errors import CommandError, print_stderr
 from worker.cli.keystone.lists import KeystoneLister, Row
 from workflows.api.controlplane import ControlPlane
 from workflows.keystone.projects import is_reserved
-from workflows.keystone.provision.adoption import is_tag
+from workflows.keystone.provision.adoption import is_order_tag
 
 
 class UnknownProject(CommandError):
@@ -35,9 +35,9 @@ def find(lists: KeystoneLister, wanted: ProjectName) -> ProjectName:
     if wanted.id and wanted.id != project["id"]:
         raise UnknownProject(f"the project {wanted} has ID {project['id']}, not {wanted.id}")
     if not (project.get("enabled", True) and domain.get("enabled", True)):
-        complain(f"warning: the project {wanted} or its domain is disabled, so nobody can log in to it")
-    if any(map(is_tag, project.get("tags") or ())):
-        complain(
+        print_stderr(f"warning: the project {wanted} or its domain is disabled, so nobody can log in to it")
+    if any(map(is_order_tag, project.get("tags") or ())):
+        print_stderr(
             f"warning: the project {wanted} was created by an order. If that order still exists, the project will be"
             " shared with it"
         )

@@ -9,7 +9,7 @@ from keystoneauth1.exceptions import ClientException
 from keystoneauth1.session import Session
 
 from worker.cli.arguments import Assignment
-from worker.cli.errors import CommandError, complain
+from worker.cli.errors import CommandError, print_stderr
 
 _PRIVILEGED = ("admin", "service")
 _OVERRIDE = "Use --any-role to allow it anyway"
@@ -19,7 +19,7 @@ class UnknownRole(CommandError):
     """Keystone has answered, and lacks a role."""
 
 
-def named(assignments: Iterable[Assignment]) -> list[str]:
+def role_names_in(assignments: Iterable[Assignment]) -> list[str]:
     return list(dict.fromkeys(role for assignment in assignments for role in assignment.roles))
 
 
@@ -39,7 +39,7 @@ def refuse_unknown(session: Session, auth_url: str, roles: Sequence[str]) -> Non
 
 def warn_of_unknown(session: Session, auth_url: str, roles: Sequence[str]) -> None:
     if problem := _describe_missing_roles(session, auth_url, roles):
-        complain(f"warning: {problem} Orders for a missing role wait until it exists")
+        print_stderr(f"warning: {problem} Orders for a missing role wait until it exists")
 
 
 def _describe_missing_roles(session: Session, auth_url: str, roles: Sequence[str]) -> str:
@@ -53,7 +53,7 @@ def _describe_missing_roles(session: Session, auth_url: str, roles: Sequence[str
         unknown = [role for role in roles if role not in listed(name=role)]
         known = listed() if unknown else []
     except (ClientException, ValueError, KeyError):
-        complain("warning: the roles were not checked, because listing roles in Keystone failed")
+        print_stderr("warning: the roles were not checked, because listing roles in Keystone failed")
         return ""
     if not unknown:
         return ""

@@ -15,13 +15,13 @@ from pathlib import Path
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.clients import CliClients
 from worker.cli.commands import checked_settings, run_connected
-from worker.cli.errors import CommandError, complain, plain
+from worker.cli.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.keystone import ca_bundle, config, login, stored_credential
 from worker.cli.plane import credential, live
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, SECRET
 from workflows.api.tenant_store import PLANE_NAME
-from workflows.controlplane.logins import has_whole_file, password_ref
+from workflows.controlplane.logins import password_ref, uses_clouds_yaml
 from workflows.logins import clouds
 from workflows.reconcile.naming import keystone_name_key
 
@@ -64,10 +64,10 @@ def run(
         await _check_updatable(management, plane)
         update = _PlaneUpdate()
         if auth_url is not None:
-            update.external["authURL"] = config.versioned(auth_url, "--auth-url is not a URL")
+            update.external["authURL"] = config.with_v3_path(auth_url, "--auth-url is not a URL")
         if new_credential:
             await _set_credential(update, management, plane, os_cloud)
-        elif auth_url is not None and has_whole_file(plane):
+        elif auth_url is not None and uses_clouds_yaml(plane):
             await _set_clouds_yaml_url(update, management, plane)
         if cacert is not None:
             _set_ca(update, plane, cacert)
@@ -75,11 +75,11 @@ def run(
 
     changes = run_connected(clients, work)
     for change in changes:
-        print(plain(change) + (" (dry run)" if dry_run else ""), flush=True)
+        print(sanitize_line(change) + (" (dry run)" if dry_run else ""), flush=True)
     if not changes:
         print(f"ControlPlane {namespace}/{name} already has these values", flush=True)
     if not dry_run:
-        complain(f"To test the ControlPlane's settings now: c5c3-orders resync ControlPlane:{namespace}/{name}")
+        print_stderr(f"To test the ControlPlane's settings now: c5c3-orders resync ControlPlane:{namespace}/{name}")
 
 
 async def _check_updatable(management: Cluster, plane: ControlPlane) -> None:
@@ -87,7 +87,7 @@ async def _check_updatable(management: Cluster, plane: ControlPlane) -> None:
         raise CommandError(
             f"ControlPlane {plane.key} has no external Keystone, so it has no credential, URL or CA to update"
         )
-    if has_whole_file(plane):
+    if uses_clouds_yaml(plane):
         return
     name = plane.managed_cred_ref["secretName"]
     korcs = await management.get(SECRET, plane.namespace, name)
@@ -122,23 +122,23 @@ async def _set_credential(update: _PlaneUpdate, management: Cluster, plane: Cont
             f" project in the ControlPlane's domain, {plane.admin_domain!r}"
         )
     if admin.restricted:
-        complain(f"warning: {login.RESTRICTED}; {login.UNRESTRICT}")
+        print_stderr(f"warning: {login.RESTRICTED}; {login.UNRESTRICT}")
     if can_lapse:
-        complain(f"warning: {login.INACTIVITY}; {login.exemption(cloud, admin.user_id)}")
+        print_stderr(f"warning: {login.INACTIVITY}; {login.inactivity_exemption_advice(cloud, admin.user_id)}")
 
     secret, old_key = password_ref(plane)
-    if credential.needs_document(cloud, admin):
+    if credential.needs_clouds_yaml(cloud, admin):
         entry = replace(clouds.Cloud.of(plane), auth_url=update.external.get("authURL", plane.auth_url))
-        key, value = clouds.DOCUMENT, credential.document(entry, cloud, admin)
+        key, value = clouds.DOCUMENT, credential.render_clouds_yaml(entry, cloud, admin)
     else:
-        key = "password" if has_whole_file(plane) else old_key
+        key = "password" if uses_clouds_yaml(plane) else old_key
         value = cloud.auth["password"]
     update.store(secret, key, value)
     update.admin = {"userName": admin.user, "projectName": admin.project}
     if key != old_key:
         update.admin["passwordSecretRef"] = {"name": secret, "key": key}
         await _keep_ca(update, management, plane)
-        complain(
+        print_stderr(
             f"The previous credential stays in key {old_key} of Secret {plane.namespace}/{secret}. Once the"
             " ControlPlane is Ready with the new one, revoke the previous credential in Keystone and remove that key."
         )
@@ -148,7 +148,7 @@ async def _keep_ca(update: _PlaneUpdate, management: Cluster, plane: ControlPlan
     """Names the CA that is stored beside a `clouds.yaml`, because it is not read beside a password."""
     secret, _ = password_ref(plane)
     _, bundle = plane.keystone_bundle
-    if has_whole_file(plane) and not bundle.name and await _read_secret_value(management, plane, clouds.CACERT):
+    if uses_clouds_yaml(plane) and not bundle.name and await _read_secret_value(management, plane, clouds.CACERT):
         update.external["caBundleSecretRef"] = {"name": secret, "key": clouds.CACERT}
 
 
@@ -160,7 +160,7 @@ async def _set_clouds_yaml_url(update: _PlaneUpdate, management: Cluster, plane:
 
 def _set_ca(update: _PlaneUpdate, plane: ControlPlane, path: str) -> None:
     ca_bundle.check(path)
-    pem = ca_bundle.whole(path, "--cacert").pem
+    pem = ca_bundle.read_whole_bundle(path, "--cacert").pem
     _, bundle = plane.keystone_bundle
     if bundle.name:
         update.store(bundle.name, bundle.key or "ca.crt", pem)
@@ -227,6 +227,6 @@ def _changed_values(wanted: Object, current: Object | None) -> Object:
 
 def _warn_if_managed(title: str, changed: Object) -> None:
     if tool := live.managing_tool(changed):
-        complain(
+        print_stderr(
             f"warning: {tool} manages {title}, and will undo this change. Make the same change in the source manifest"
         )

@@ -14,14 +14,14 @@ from workflows.api.kinds import KORC_GROUP
 from workflows.keystone import korc
 
 
-def adding_lost(child: Child) -> Object | None:
+def lost_finalizers_patch(child: Child) -> Object | None:
     """Returns the patch that adds K-ORC's own finalizer, which K-ORC does not set on an object that it skips."""
-    if child.deleting or korc.has_begun(child) or not (korc.idle(child) and korc.available(child)):
+    if child.deleting or korc.has_korc_finalizer(child) or not (korc.is_idle(child) and korc.available(child)):
         return None
     return {"metadata": {"finalizers": [*child.metadata.finalizers, korc.finalizer(child.kind)]}}
 
 
-def handing_over(child: Child) -> Object | None:
+def field_manager_patch(child: Child) -> Object | None:
     """Returns the patch after which only K-ORC's field managers own K-ORC's finalizers, or None if they do."""
     meta = child.metadata
     unowned = [name for name in meta.finalizers if name.startswith(f"{KORC_GROUP}/") and not meta.setters(name)]

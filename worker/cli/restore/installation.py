@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from worker.checks import renewal
+from worker.checks import observe_lease_renewal
 from worker.cli import workloads
 from workflows.api.kinds import LEASE
 from workflows.reconcile.naming import CHECKPOINT_LEASE, WATCHER_LEASE
 
 
-async def running(cluster: Cluster, namespace: str) -> str:
+async def find_running_operator(cluster: Cluster, namespace: str) -> str:
     """Names the product or a K-ORC that is still running. Empty if neither is seen."""
     for lease in await _leases(cluster, namespace, WATCHER_LEASE):
         its_namespace = lease["metadata"]["namespace"]
-        holder, is_renewed = await renewal(cluster, its_namespace, WATCHER_LEASE)
+        holder, is_renewed = await observe_lease_renewal(cluster, its_namespace, WATCHER_LEASE)
         if is_renewed:
             return f"c5c3-orders is running: {holder} is renewing the Lease {its_namespace}/{WATCHER_LEASE}"
     for workload in await workloads.read(cluster):

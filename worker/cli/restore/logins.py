@@ -6,24 +6,24 @@ from activities.clients.kube.cluster import Object
 from worker.cli.restore.inventory import order_of
 from workflows.api.child import Child
 from workflows.api.kinds import BROKER_USER, KEYSTONE_SERVICE, KORC_APPLICATION_CREDENTIAL, KORC_USER, SECRET
-from workflows.children.manifests import REQUESTED, REVOKED, requested
+from workflows.children.manifests import REQUESTED, REVOKED, read_requested_generation
 from workflows.delivery.overlap import RESTORED
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
 from workflows.logins import passwords
 
 
-def requesting_password(user: Child) -> Object | None:
+def new_password_patch(user: Child) -> Object | None:
     """Returns the patch that requests a User's next password, as `rotate --now` does. None for any other child."""
     order = order_of(user)
     if user.kind != KORC_USER or order is None or user.deleting:
         return None
-    if not adoption.is_managed(user) or adoption.is_interim(user):
+    if not adoption.is_managed(user) or adoption.declares_temporary_name(user):
         return None
     if order.kind == KEYSTONE_SERVICE.kind:
         request = {passwords.GENERATION: ""}
     else:
-        request = {REQUESTED: str(max(passwords.generation_of(user) + 1, requested(user)))}
+        request = {REQUESTED: str(max(passwords.generation_of(user) + 1, read_requested_generation(user)))}
     # Mark the restored password as revoked. It may no longer work, so there is no reason to delay its replacement.
     request[REVOKED] = str(passwords.generation_of(user))
     if request.items() <= user.metadata.annotations.items():
@@ -31,7 +31,7 @@ def requesting_password(user: Child) -> Object | None:
     return {"metadata": {"annotations": request}}
 
 
-def marking_credential(child: Child) -> Object | None:
+def restored_marker_patch(child: Child) -> Object | None:
     """Returns the patch after which an application credential or a broker's user is replaced. None for others."""
     if child.kind not in (KORC_APPLICATION_CREDENTIAL, BROKER_USER) or order_of(child) is None:
         return None

@@ -12,7 +12,7 @@ from rich.console import Console
 from rich.progress import MofNCompleteColumn, Progress
 
 from worker.cli import show
-from worker.cli.errors import complain
+from worker.cli.errors import print_stderr
 from worker.cli.restore.inventory import order_of
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT
@@ -34,7 +34,7 @@ class RepairCounts(Model):
     credentials: int = 0
 
 
-class Entry(Model):
+class ReportEntry(Model):
     """A child that needs a person's attention. `order` is empty for a plane's own object."""
 
     order: str
@@ -55,25 +55,25 @@ class RestoreReport(Model):
     dry_run: bool
     objects: int
     changes: RepairCounts
-    replaced: list[Entry]
-    unfinished: list[Entry]
-    without_id: list[Entry]
-    failed: list[Entry]
+    replaced: list[ReportEntry]
+    unfinished: list[ReportEntry]
+    without_id: list[ReportEntry]
+    failed: list[ReportEntry]
 
 
-def entry(child: Child, message: str = "", command: str = "") -> Entry:
+def entry(child: Child, message: str = "", command: str = "") -> ReportEntry:
     order = order_of(child)
     named = mention(reference_to(child))
-    return Entry(order=order.workflow_id if order else "", child=named, message=message, command=command)
+    return ReportEntry(order=order.workflow_id if order else "", child=named, message=message, command=command)
 
 
-def replaced(project: Child) -> Entry:
+def replaced_project_entry(project: Child) -> ReportEntry:
     return entry(
         project, f"switches back to project {ids.recorded_id(project)} from replacement project {project.status.id}"
     )
 
 
-def without_id(child: Child) -> Entry:
+def without_id(child: Child) -> ReportEntry:
     declared = korc.declared_resource(child)
     resource = f"the {child.kind.kind.lower()} that was named {adoption.name_of(child)!r}"
     if child.kind == KORC_ENDPOINT:
@@ -94,7 +94,7 @@ def progress(total: int) -> Iterator[Callable[[], None]]:
     def advance() -> None:
         done = next(numbers)
         if done % _OBJECTS_PER_LINE == 0:
-            complain(f"{done} of {total} objects")
+            print_stderr(f"{done} of {total} objects")
 
     yield advance
 
@@ -133,7 +133,7 @@ def print_text(report: RestoreReport) -> None:
     show.paragraph(out, _next_step(report))
 
 
-def _print_entries(out: Console, title: str, entries: Sequence[Entry]) -> None:
+def _print_entries(out: Console, title: str, entries: Sequence[ReportEntry]) -> None:
     if not entries:
         return
     out.print()

@@ -14,7 +14,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import show
 from worker.cli.clients import CliClients
-from worker.cli.errors import CommandError, complain
+from worker.cli.errors import CommandError, print_stderr
 from worker.cli.reads import in_batches
 from worker.cli.restore import finalizers, installation, logins, report, statuses
 from worker.cli.restore.inventory import RestoredObjects
@@ -22,7 +22,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.keystone import ids
 from workflows.lockout import disabling
-from workflows.reconcile.observed import child_of
+from workflows.reconcile.observed import parse_child
 
 Repairs = list[tuple[str, Callable[[Child], Object | None]]]
 """The functions that return a child's patches, in their order. Each has the field of the report that counts it."""
@@ -42,26 +42,26 @@ async def run(clients: CliClients, *, dry_run: bool, keep_passwords: bool, outpu
             "this cluster has no ControlPlane, and no children of orders. Restore the ControlPlane namespaces first"
         )
     if keep_passwords:
-        complain(_KEPT_PASSWORDS)
+        print_stderr(_KEPT_PASSWORDS)
 
     result = await prepare(cluster, inventory, dry_run=dry_run, keep_passwords=keep_passwords)
     if not dry_run:
         await installation.delete_checkpoints(cluster, clients.settings.operator_namespace)
     if output in show.DATA:
-        show.data(result, output)
+        show.print_data(result, output)
     else:
         report.print_text(result)
     return 1 if result.without_id or result.failed else 0
 
 
 async def _check_stopped(cluster: Cluster, namespace: str, *, dry_run: bool) -> None:
-    running = await installation.running(cluster, namespace)
+    running = await installation.find_running_operator(cluster, namespace)
     if not running:
         return
     message = f"{running}. Scale the Deployments of c5c3-orders and of K-ORC to zero first"
     if not dry_run:
         raise CommandError(message)
-    complain(f"warning: {message}")
+    print_stderr(f"warning: {message}")
 
 
 async def prepare(
@@ -70,14 +70,14 @@ async def prepare(
     """Repairs every child. A refused write is reported, and does not stop the others."""
     repairs: Repairs = [
         ("logins", logins.withdrawing_login),
-        ("credentials", logins.marking_credential),
-        ("statuses", disabling.forgetting_read),
-        ("statuses", partial(statuses.restoring, inventory=inventory)),
-        ("finalizers", finalizers.adding_lost),
-        ("finalizers", finalizers.handing_over),
+        ("credentials", logins.restored_marker_patch),
+        ("statuses", disabling.patch_to_force_reread),
+        ("statuses", partial(statuses.restored_status_patch, inventory=inventory)),
+        ("finalizers", finalizers.lost_finalizers_patch),
+        ("finalizers", finalizers.field_manager_patch),
     ]
     if not keep_passwords:
-        repairs.append(("passwords", logins.requesting_password))
+        repairs.append(("passwords", logins.new_password_patch))
     children = inventory.children
     counts: Counter[str] = Counter()
     failed = []
@@ -99,7 +99,7 @@ async def prepare(
         dry_run=dry_run,
         objects=len(children),
         changes=report.RepairCounts(**counts),
-        replaced=[report.replaced(child) for child in children if ids.is_replaced_project(child)],
+        replaced=[report.replaced_project_entry(child) for child in children if ids.is_replaced_project(child)],
         unfinished=[report.entry(child) for child in children if statuses.is_unfinished(child, inventory)],
         without_id=[report.without_id(child) for child in children if statuses.lacks_id(child, inventory)],
         failed=failed,
@@ -118,5 +118,5 @@ async def _repair(cluster: Cluster, child: Child, repairs: Repairs, *, dry_run: 
         body = {**change, "metadata": {**change.get("metadata", {}), "resourceVersion": meta.resource_version}}
         sub = "status" if "status" in change else None
         patched = await cluster.patch(child.kind, meta.namespace, meta.name, body, sub=sub, dry_run=dry_run)
-        child = child_of(child.kind, patched)
+        child = parse_child(child.kind, patched)
     return needed

@@ -11,7 +11,7 @@ from activities.clients.kube.cluster import Object
 from worker.cli.restore.inventory import RestoredObjects, order_of
 from workflows.api import kinds
 from workflows.api.child import Child
-from workflows.api.meta import find
+from workflows.api.meta import find_condition
 from workflows.keystone import ids, korc, lookup
 from workflows.keystone.provision import adoption
 from workflows.lockout import disabling
@@ -28,7 +28,7 @@ _INTERRUPTED = "a backup was taken before K-ORC had finished an update"
 _LOCKED_OUT = "restored from a backup of a revoked namespace"
 
 
-def restoring(child: Child, inventory: RestoredObjects) -> Object | None:
+def restored_status_patch(child: Child, inventory: RestoredObjects) -> Object | None:
     """Returns the patch of the child's status, or None if the status stays as it is."""
     if not _is_in_use(child):
         return None
@@ -76,7 +76,7 @@ def _is_updated(child: Child) -> bool:
 
 def _assignment_status(assignment: Child, inventory: RestoredObjects) -> Object | None:
     grant = inventory.grant_of(assignment)
-    if grant is None or (korc.idle(assignment) and grant == ids.reported_grant(assignment)):
+    if grant is None or (korc.is_idle(assignment) and grant == ids.reported_grant(assignment)):
         return None
     actor = "groupID" if grant.to_group else "userID"
     resource = {"roleID": grant.role, actor: grant.actor, "projectID": grant.project}
@@ -84,7 +84,7 @@ def _assignment_status(assignment: Child, inventory: RestoredObjects) -> Object 
 
 
 def _import_status(child: Child, inventory: RestoredObjects) -> Object | None:
-    if korc.idle(child) or not _had_succeeded(child):
+    if korc.is_idle(child) or not _had_succeeded(child):
         return None
     resource = child.status.resource or {"name": korc.import_filter(child).get("name")}
     return {"id": inventory.id_of(child), "resource": resource, "conditions": _conditions(child)}
@@ -93,8 +93,8 @@ def _import_status(child: Child, inventory: RestoredObjects) -> Object | None:
 def _managed_status(child: Child, inventory: RestoredObjects) -> Object | None:
     id_ = inventory.id_of(child)
     declared = _declared_fields(child, inventory)
-    is_skipped = korc.idle(child) and child.status.id == id_
-    if adoption.declares_disabled(child) and disabling.recorded(child) is not None:
+    is_skipped = korc.is_idle(child) and child.status.id == id_
+    if adoption.declares_disabled(child) and disabling.state_before_lockout(child) is not None:
         return (
             None if is_skipped and korc.terminal_error(child) == _LOCKED_OUT else _lockout_status(child, id_, declared)
         )
@@ -161,7 +161,7 @@ def _had_succeeded(child: Child) -> bool:
     """False if the status shows that K-ORC was at work or had failed."""
     if not child.status.conditions:
         return True
-    progressing = find(child.status.conditions, "Progressing")
+    progressing = find_condition(child.status.conditions, "Progressing")
     return progressing is not None and progressing.reason == "Success"
 
 

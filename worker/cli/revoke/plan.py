@@ -17,7 +17,7 @@ from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregister
 from activities.lockout.owners import find_orders
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.errors import CommandError
-from worker.cli.names import place, some
+from worker.cli.names import join_truncated, qualified_namespace
 from worker.cli.revoke.projects import Project, read_projects
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE
@@ -58,7 +58,7 @@ class RevokePlan:
         return [name for name in names if any(plane.entry_named(name, request.cluster) for plane in self.planes)]
 
 
-async def plans(
+async def plan_revocation(
     clusters: Clusters,
     registry: Registry,
     namespace: str,
@@ -91,7 +91,7 @@ async def plans(
     if named_namespace:
         plane_namespaces.update(recorded)
     if not plane_namespaces:
-        hint = f". Available ControlPlanes: {some([other.key for other in planes])}" if planes else ""
+        hint = f". Available ControlPlanes: {join_truncated([other.key for other in planes])}" if planes else ""
         raise CommandError(f"there is no ControlPlane {plane}".rstrip() + hint)
 
     all_plans = []
@@ -129,7 +129,10 @@ async def plans(
 
 
 async def _require_namespace(clusters: Clusters, namespace: str, cluster: str) -> None:
-    problem = f"nothing was changed: {place(namespace, cluster)} matches a prefix, but has no provisioned resources"
+    problem = (
+        f"nothing was changed: {qualified_namespace(namespace, cluster)} matches a prefix, but has no"
+        f" provisioned resources"
+    )
     try:
         live = await (await clusters.get(cluster)).get(NAMESPACE, None, namespace)
     except (ClusterError, BadKubeconfig, UnregisteredCluster) as error:
@@ -141,12 +144,12 @@ async def _require_namespace(clusters: Clusters, namespace: str, cluster: str) -
         raise CommandError(f"{problem}, and the namespace does not exist. Check its name and cluster.")
 
 
-def elsewhere(all_plans: Sequence[RevokePlan]) -> list[str]:
+def same_name_on_other_clusters(all_plans: Sequence[RevokePlan]) -> list[str]:
     """Returns NAMESPACE@CLUSTER for each other cluster on which these planes assign a namespace of the same name."""
     request = all_plans[0].request
     planes = (plane for plan in all_plans for plane in plan.planes)
     clusters = {cluster for plane in planes for cluster in _assigned_clusters(plane, request.namespace)}
-    return [place(request.namespace, cluster) for cluster in sorted(clusters - {request.cluster})]
+    return [qualified_namespace(request.namespace, cluster) for cluster in sorted(clusters - {request.cluster})]
 
 
 def _assigned_clusters(plane: ControlPlane, namespace: str) -> set[str]:
@@ -167,7 +170,7 @@ def _unknown_namespace_message(
     known.update((lockout.namespace, lockout.cluster) for lockout in lockouts)
     known.update((name, "") for plane in planes for name in plane.spec.korc.service_registrations.allowed_namespaces)
     known.discard((namespace, cluster))
-    typed = place(namespace, cluster)
+    typed = qualified_namespace(namespace, cluster)
     error = f"nothing was changed: no ControlPlane has an assignment or provisioned resources for {typed}."
 
     if cluster and all(other != cluster for _, other in known):
@@ -179,7 +182,7 @@ def _unknown_namespace_message(
     if its_clusters := sorted(other or MANAGEMENT for other in assigned_on):
         return f"{error} A namespace named {namespace} has access on these clusters: {', '.join(its_clusters)}."
     if similar := difflib.get_close_matches(
-        typed, [place(name, other) for name, other in known if not is_prefix(name)]
+        typed, [qualified_namespace(name, other) for name, other in known if not is_prefix(name)]
     ):
         return f"{error} Did you mean {' or '.join(similar)}?"
     return error

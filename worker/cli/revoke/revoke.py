@@ -20,9 +20,9 @@ from activities.clients.kube.cluster import Cluster
 from worker.cli import show
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.clients import CliClients
-from worker.cli.errors import CommandError, complain, plain
-from worker.cli.names import place
-from worker.cli.revoke.plan import RevokePlan, elsewhere, plans
+from worker.cli.errors import CommandError, print_stderr, sanitize_line
+from worker.cli.names import qualified_namespace
+from worker.cli.revoke.plan import RevokePlan, plan_revocation, same_name_on_other_clusters
 from worker.cli.revoke.projects import Project
 from workflows.api.kinds import LEASE, MARIADB_DATABASE
 from workflows.api.lockout import WHOLE_ORDER, AccessEntry, Lockout, LockoutPhase
@@ -112,16 +112,16 @@ async def run(
 ) -> int:
     clusters = await clients.clusters()
     management = clusters.management
-    planned = await plans(
+    planned = await plan_revocation(
         clusters, clients.registry, namespace, cluster, plane or "", undo=undo, disable_projects=disable_projects
     )
-    others = elsewhere(planned)
+    others = same_name_on_other_clusters(planned)
     # For --undo, skip the ControlPlanes on which access was never revoked.
     if undo:
         planned = [plan for plan in planned if plan.recorded]
     if planned:
         for line in _preview(clients.registry, planned, others):
-            complain(line)
+            print_stderr(line)
         if not yes:
             _confirm()
 
@@ -137,10 +137,10 @@ async def run(
         stays=() if undo else _describe_remaining_access(planned),
     )
     if output in show.DATA:
-        show.data(result, output)
+        show.print_data(result, output)
     else:
         options = (*(("--plane", plane) if plane else ()), *clients.settings.cluster_options)
-        _show(result, requests, place(namespace, cluster), options)
+        _show(result, requests, qualified_namespace(namespace, cluster), options)
     return 0 if result.complete else 1
 
 
@@ -218,7 +218,7 @@ async def _wait_for_lockouts(
         requests = [await _reread(management, request) if request.is_open else request for request in requests]
         is_unanswered = any(request.is_open and request.lockout.report is None for request in requests)
         if is_unanswered and not warned and time.monotonic() - began > _UNANSWERED_SECONDS:
-            complain(f"still waiting: {_NO_WORKER}")
+            print_stderr(f"still waiting: {_NO_WORKER}")
             warned = True
     return requests
 
@@ -315,14 +315,14 @@ def _show(result: RevokeResult, requests: Sequence[_LockoutRequest], tenant: str
         print(f"and {omitted} more")
     for outcome in result.lockouts:
         if outcome.trouble or not outcome.answered:
-            complain(f"error: {outcome.plane_namespace}: {outcome.trouble or _NO_WORKER}")
-    print(plain(_conclusion(result, requests, tenant)))
+            print_stderr(f"error: {outcome.plane_namespace}: {outcome.trouble or _NO_WORKER}")
+    print(sanitize_line(_conclusion(result, requests, tenant)))
     if result.undo or all(request.failure for request in requests):
         return
     print("What remains:")
     for sentence in result.stays:
-        print(plain(f"- {sentence}"))
-    print(plain(f"To restore access: {requests[0].lockout.undo_command} {shlex.join(undo_options)}"))
+        print(sanitize_line(f"- {sentence}"))
+    print(sanitize_line(f"To restore access: {requests[0].lockout.undo_command} {shlex.join(undo_options)}"))
 
 
 def _show_access(access: AccessEntry, *, undo: bool) -> None:

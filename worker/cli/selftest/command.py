@@ -16,7 +16,7 @@ def _resolve(ctx: Context) -> None:
         raise click.UsageError("Use -n to specify a namespace that is allowed to order from the ControlPlane.")
 
 
-selftest = verbs.Verb(
+selftest = verbs.ClusterCommand(
     "selftest",
     "Test the installation end to end with temporary orders.\n\nOrders a project, a user, role assignments and an"
     " application credential under a random name, logs in, rotates the credential, and deletes the orders. The orders"

@@ -13,8 +13,8 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from worker.cli import credentials, show
 from worker.cli.act import rotate
-from worker.cli.clients import CliClients, cause
-from worker.cli.errors import CommandError, complain, plain
+from worker.cli.clients import CliClients, describe_error
+from worker.cli.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.keystone import config
 from worker.cli.selftest.logins import TeamLogin
 from worker.cli.selftest.team import LABEL, Team
@@ -58,7 +58,7 @@ class _SelfTestSteps:
         return f"the {len(self._team.uids)} orders of {self._team.name} are Ready"
 
     async def log_in(self) -> str:
-        data = await credentials.delivered(self._clients, self._team.credential)
+        data = await credentials.read_delivered_secret(self._clients, self._team.credential)
         login = TeamLogin(data, self._team.name, self._auth_url)
         token = await login.token()
         if token.project_name != self._team.name:
@@ -116,7 +116,7 @@ class _StepRunner:
         except CommandError as error:
             message, *advice = error.lines
         except Exception as error:
-            message = cause(error)
+            message = describe_error(error)
         seconds = round(time.monotonic() - began, 1)
         step = StepResult(name=name, passed=passed, seconds=seconds, message=message, remedy=" ".join(advice))
         self.steps.append(step)
@@ -128,14 +128,14 @@ class _StepRunner:
             task.cancel()
         if not self.is_interrupted:
             self.is_interrupted = True
-            complain("deleting the test orders before exiting. A second Ctrl-C may leave them behind")
+            print_stderr("deleting the test orders before exiting. A second Ctrl-C may leave them behind")
 
 
 def _print(step: StepResult) -> None:
     columns = f"{'ok' if step.passed else 'fail':<6}{step.name:<8}{step.seconds:>5.1f} s  "
-    print(columns + plain(step.message), flush=True)
+    print(columns + sanitize_line(step.message), flush=True)
     if step.remedy:
-        print(f"{' ' * len(columns)}-> {plain(step.remedy)}", flush=True)
+        print(f"{' ' * len(columns)}-> {sanitize_line(step.remedy)}", flush=True)
 
 
 async def run(
@@ -149,7 +149,7 @@ async def run(
     output: str,
 ) -> int:
     try:
-        address = config.versioned(auth_url) if auth_url is not None else ""
+        address = config.with_v3_path(auth_url) if auth_url is not None else ""
     except CommandError:
         raise CommandError("--auth-url must be a URL such as https://keystone.example.com:5000/v3", 2) from None
     team = Team(clients, (await clients.clusters()).management, namespace, plane, roles)
@@ -169,12 +169,12 @@ async def run(
     passed = report.has_passed and not report.is_interrupted
     left = tuple(ref.workflow_id for ref in team.uids)
     if output in show.DATA:
-        show.data(SelfTestReport(passed=passed, team=team.name, steps=tuple(report.steps), left=left), output)
+        show.print_data(SelfTestReport(passed=passed, team=team.name, steps=tuple(report.steps), left=left), output)
     if left:
         kinds = ",".join(dict.fromkeys(clients.kinds[ref.kind].plural for ref in team.uids))
-        complain(f"these orders may still exist: {', '.join(left)}")
+        print_stderr(f"these orders may still exist: {', '.join(left)}")
         kubectl = shlex.join(["kubectl", *clients.settings.cluster_options])
-        complain(f"to finish deleting them: {kubectl} -n {namespace} delete {kinds} -l {LABEL}={team.name}")
+        print_stderr(f"to finish deleting them: {kubectl} -n {namespace} delete {kinds} -l {LABEL}={team.name}")
     if report.is_interrupted:
         return _INTERRUPTED
     return 0 if passed else 1

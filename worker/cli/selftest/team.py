@@ -13,7 +13,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.clients import CliClients
-from worker.cli.errors import CommandError, complain
+from worker.cli.errors import CommandError, print_stderr
 from worker.cli.explain.remedies import Remedy, remedy
 from worker.cli.manifests.team import orders_of
 from worker.cli.orders import Order
@@ -159,7 +159,7 @@ class _WaitProgress:
             self.advice = []
         if time.monotonic() - self._began > _QUIET_SECONDS and self.cause != self._printed:
             self._printed = self.cause
-            complain(f"waiting: {self.cause}")
+            print_stderr(f"waiting: {self.cause}")
         await asyncio.sleep(_POLL_SECONDS)
 
 

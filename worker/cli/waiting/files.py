@@ -19,7 +19,7 @@ import yaml
 
 from activities.clients import text_files
 from worker.cli.arguments import SHORT_NAMES
-from worker.cli.errors import complain
+from worker.cli.errors import print_stderr
 from workflows.api.kinds import Kind
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ def _is_order(known: Sequence[Kind], source: str, manifest: dict[str, Any]) -> b
         raise click.UsageError(f"{source} has {subject}, which is not an order. Valid kinds: {kinds}.")
     # Only warn, because CobaltCore has more kinds in our API group, and other operators have kinds with the same names.
     if in_our_group or name.lower() in spellings:
-        complain(f"warning: {source} has {subject}, which is not an order and is skipped")
+        print_stderr(f"warning: {source} has {subject}, which is not an order and is skipped")
     return False
 
 

@@ -11,11 +11,11 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import lookup, orders, rotations, show
 from worker.cli.arguments import OrderName, Selection, WaitGoal
-from worker.cli.clients import CliClients, cause
-from worker.cli.errors import CommandError, complain
+from worker.cli.clients import CliClients, describe_error
+from worker.cli.errors import CommandError, print_stderr
 from worker.cli.listing import selecting
 from workflows.api.kinds import Kind
-from workflows.api.meta import Model, find
+from workflows.api.meta import Model, find_condition
 from workflows.reconcile.conditions import READY
 from workflows.reconcile.order import OrderRef
 
@@ -77,7 +77,7 @@ async def run(
     if late := _late_orders(awaited, timeout, brief=output not in show.DATA):
         raise CommandError(late[0], more=late[1:])
     if output in show.DATA:
-        show.data(results[0] if isinstance(named, OrderName) else WaitReport(orders=results), output)
+        show.print_data(results[0] if isinstance(named, OrderName) else WaitReport(orders=results), output)
     return 0
 
 
@@ -101,7 +101,7 @@ async def _resolve_orders(
     if not isinstance(named, Selection):
         names = [named] if isinstance(named, OrderName) else named
         return [OrderRef(**name._asdict()) for name in dict.fromkeys(names)]
-    listed = await selecting.selected(clients, named)
+    listed = await selecting.list_selected(clients, named)
     selecting.report_unread(listed, named, clients.settings)
     if listed.failed:
         raise CommandError("the orders could not be listed")
@@ -156,7 +156,7 @@ async def _poll(clients: CliClients, awaited: Sequence[_AwaitedOrder], deadline:
             if order.obstacle not in printed and not is_last and unfinished <= _POLLED:
                 printed.add(order.obstacle)
                 subject = f" for {order.ref.workflow_id}" if len(awaited) > 1 else ""
-                complain(f"waiting{subject}: {order.obstacle}")
+                print_stderr(f"waiting{subject}: {order.obstacle}")
         if is_last or not unfinished:
             return
         is_first = False
@@ -171,7 +171,7 @@ async def _read_obstacle(clients: CliClients, awaited: _AwaitedOrder) -> str:
     except ClusterError as error:
         if not error.transient:
             raise
-        return cause(error)
+        return describe_error(error)
 
     awaits_deletion = not awaited.goal.condition
     if raw is None:
@@ -179,7 +179,7 @@ async def _read_obstacle(clients: CliClients, awaited: _AwaitedOrder) -> str:
             return ""
         if awaited.uid:
             raise CommandError(f"{ref.workflow_id} was deleted")
-        raise await lookup.missing(clients, ref)
+        raise await lookup.not_found_error(clients, ref)
     if awaits_deletion and awaited.uid not in ("", raw["metadata"]["uid"]):
         # The UID has changed, so the awaited order was deleted, and this is a new one with the same name.
         return ""
@@ -191,14 +191,16 @@ async def _read_obstacle(clients: CliClients, awaited: _AwaitedOrder) -> str:
 
 
 def _warn_of_rotation(clients: CliClients, ref: OrderRef, order: orders.Order) -> None:
-    if not rotations.has_ever_asked(order):
+    if not rotations.has_ever_requested_rotation(order):
         return
     kind = clients.registry[ref.kind]
     if rotations.waits_for_rotation(order, kind):
         in_grace = kind.credential is not None and kind.credential(order.spec, order.status).waits
         cause = " for a grace period to end" if in_grace else ""
         name = ref.workflow_id
-        complain(f"warning: the requested rotation of {name} is still waiting{cause}. See: c5c3-orders explain {name}")
+        print_stderr(
+            f"warning: the requested rotation of {name} is still waiting{cause}. See: c5c3-orders explain {name}"
+        )
 
 
 def _why_goal_not_reached(kind: Kind, raw: Object, goal: WaitGoal) -> str:
@@ -206,7 +208,7 @@ def _why_goal_not_reached(kind: Kind, raw: Object, goal: WaitGoal) -> str:
     order = orders.order_of(kind, "", raw)
     if not goal.condition and not order.deleting:
         return "its deletion has not been requested"
-    condition = find(orders.conditions_of(raw), goal.condition)
+    condition = find_condition(orders.conditions_of(raw), goal.condition)
     if condition is None:
         return order.cause
     if condition.observed_generation not in (None, raw["metadata"].get("generation")):

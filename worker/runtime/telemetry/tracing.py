@@ -72,7 +72,7 @@ class _ClientInterceptor(client.OutboundInterceptor):
 class _ActivityInterceptor(worker.ActivityInboundInterceptor):
     async def execute_activity(self, input: worker.ExecuteActivityInput) -> Any:
         info = activity.info()
-        context, links = _parent_and_links(info, _context(input.headers))
+        context, links = _parent_and_links(info, _trace_context(input.headers))
         with _tracer.start_as_current_span(
             info.activity_type,
             context=context,
@@ -97,7 +97,7 @@ def _with_current_span(headers: Mapping[str, Payload]) -> Mapping[str, Payload]:
     return {**headers, HEADER: PayloadConverter.default.to_payload(value)} if value else headers
 
 
-def _context(headers: Mapping[str, Payload]) -> Context:
+def _trace_context(headers: Mapping[str, Payload]) -> Context:
     """Returns the trace context in an activity's headers, which is that of the signal that caused the activity.
 
     If the header is missing or invalid, the context is empty, and the activity's span becomes a root span.

@@ -37,12 +37,12 @@ class RabbitMQVhostSpec(Model):
 
 
 @replayed
-def users_in(status: Mapping[str, Any]) -> CredentialStatus:
+def users_from_status(status: Mapping[str, Any]) -> CredentialStatus:
     """Reads the live and the previous broker user from an order's status."""
     return CredentialStatus.model_validate({field: status.get(name) for name, field in _FIELDS.items()})
 
 
-def as_fields(users: CredentialStatus) -> dict[str, Any]:
-    """Returns the status fields for these users. It is the reverse of `users_in`."""
+def users_to_status_fields(users: CredentialStatus) -> dict[str, Any]:
+    """Returns the status fields for these users. It is the reverse of `users_from_status`."""
     values = users.model_dump(mode="json")
     return {name: values[field] for name, field in _FIELDS.items()}

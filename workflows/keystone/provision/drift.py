@@ -91,14 +91,14 @@ def _copy_to_child(probed: ManagedResource, child: Child, wanted: Body, seen: Ob
     Otherwise the next write would make K-ORC undo an administrator's change. For the same reason, one write has all.
     """
     probe = probed.live_probe(seen)
-    change = adoption.changed_by_hand(child, probe)
+    change = adoption.manual_project_changes(child, probe)
     if "description" in probed.child["spec"]["resource"]:
         # Do not copy the description from Keystone, because the order's spec sets its own.
         change.pop("description", None)
 
     enabled = probe.status.resource.get("enabled") is True
     differs = enabled == adoption.declares_disabled(child)
-    if differs and enabled and not korc.idle(child):
+    if differs and enabled and not korc.is_idle(child):
         # The K-ORC object was disabled manually, and K-ORC has not applied that to Keystone yet. Do not undo the edit.
         differs = False
     if differs and enabled and _predates_last_write(probe, child):
@@ -145,7 +145,7 @@ def _report_partial_import(probed: ManagedResource, probe: Child, seen: Observed
     The fields never come if they do not fit K-ORC's CRD, as with a description of more than 255 characters.
     """
     if korc.age(probe, seen.now) < korc.RESPONSE_TIME or korc.is_retrying(probe):
-        message = f"{probed.wording.subject} is being read from Keystone. {korc.quoted(probe)}"
+        message = f"{probed.wording.subject} is being read from Keystone. {korc.quote_latest_message(probe)}"
         return ChildState(phase=Phase.WAITING, message=message, child=probe)
     message = (
         f"{probed.wording.subject} ({probe.status.id}) cannot be updated because K-ORC cannot report whether it is"

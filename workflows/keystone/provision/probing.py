@@ -13,9 +13,9 @@ from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.kinds import LEASE
-from workflows.children.state import ChildState, Phase, as_declared
+from workflows.children.state import ChildState, Phase, matches_manifest
 from workflows.keystone import korc
-from workflows.keystone.child import switch_login
+from workflows.keystone.child import switch_credentials_ref
 from workflows.keystone.provision import adoption
 from workflows.reconcile.decision import Write, WriteOperation, write
 from workflows.reconcile.naming import CLAIMS
@@ -126,18 +126,18 @@ def wait_for_probe(probed: ManagedResource, seen: Observed, wait: ProbeWait) -> 
         return ChildState(phase=Phase.REFUSED, message=message)
 
     if probe.deleting:
-        message = wait.deleting.format(named=named, report=korc.quoted(probe))
-        writes = switch_login(probe, probed.probe["spec"]["cloudCredentialsRef"])
+        message = wait.deleting.format(named=named, report=korc.quote_latest_message(probe))
+        writes = switch_credentials_ref(probe, probed.probe["spec"]["cloudCredentialsRef"])
         return ChildState(phase=wait.phase, message=message, child=probe, writes=writes)
 
-    if not as_declared(probe, probed.probe):
+    if not matches_manifest(probe, probed.probe):
         # Recreate a probe whose filter is outdated, because it does not show which resource K-ORC would adopt or delete
         # now.
         message = f"The Keystone lookup of {named} is out of date and will be repeated."
         return ChildState(phase=wait.phase, message=message, writes=(probed.probe_deletion,))
 
     if korc.read_probe(probe) is korc.ImportResult.PENDING:
-        message = wait.pending.format(named=named, report=korc.quoted(probe))
+        message = wait.pending.format(named=named, report=korc.quote_latest_message(probe))
         writes = (probed.probe_deletion,) if has_lost_resource(probe) else ()
         return ChildState(phase=wait.phase, message=message, child=probe, writes=writes)
     return None

@@ -17,16 +17,16 @@ from dataclasses import replace
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE
-from workflows.children.state import ChildState, Phase, as_declared
+from workflows.children.state import ChildState, Phase, matches_manifest
 from workflows.keystone import ids, korc, legacy, waking
 from workflows.keystone.child import (
-    abandon,
     check_writable,
-    on_delete,
+    detach_and_delete,
+    force_korc_retry,
     overdue_refresh,
-    retry_latched,
+    retry_terminal_error,
+    set_deletion_policy,
     state_of,
-    unlatch,
 )
 from workflows.keystone.provision import adoption, creation, drift, probing, updates
 from workflows.keystone.provision.probing import ManagedResource
@@ -37,7 +37,7 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import includes
 
 
-def decide_probed(order: OrderRef, probed: ManagedResource, seen: Observed) -> ChildState:
+def decide_managed_resource(order: OrderRef, probed: ManagedResource, seen: Observed) -> ChildState:
     """Returns the child's state and next writes. The first check that applies decides."""
     child = seen.of(probed.child)
     if refused := _check_name_is_usable(probed, child):
@@ -62,8 +62,8 @@ def decide_probed(order: OrderRef, probed: ManagedResource, seen: Observed) -> C
         or _update_if_outdated(probed, child, wanted, seen)
         or _apply_deletion_policy(probed, child, wanted, seen)
         or _retry_if_stopped(probed, child, wanted, seen)
-        or updates.if_vanished(probed, child, wanted, seen)
-        or updates.while_disabled(probed, child, wanted, seen)
+        or updates.check_deleted_in_keystone(probed, child, wanted, seen)
+        or updates.check_disabled(probed, child, wanted, seen)
         or _state_from_korc_status(probed, child, wanted, seen)
     )
     return ids.with_id_recorded(state, child)
@@ -84,7 +84,7 @@ def _check_name_is_usable(probed: ManagedResource, child: Child | None) -> Child
         cause = f"has more than {LONGEST_PROJECT_NAME} characters, which is Keystone's limit"
         return ChildState(phase=Phase.REFUSED, message=f"The name of {probed.wording.named} {cause}. {remedy}")
 
-    has_name_already = child is not None and bool(child.status.id) and not adoption.is_interim(child)
+    has_name_already = child is not None and bool(child.status.id) and not adoption.declares_temporary_name(child)
     # Reject surrounding whitespace only for a new resource, so that an existing order keeps working.
     if name != name.strip() and not has_name_already:
         cause = "has leading or trailing whitespace, which Keystone would remove or hide"
@@ -99,16 +99,18 @@ def _check_left_by_earlier_order(
     order: OrderRef, probed: ManagedResource, child: Child, seen: Observed
 ) -> ChildState | None:
     """Rejects a child that an earlier order of this name created for another resource."""
-    if former := adoption.other_identity(child, probed.child, seen.ids):
+    if former := adoption.describe_other_identity(child, probed.child, seen.ids):
         effect = (
-            "leaves that resource in Keystone" if probed.retain or adoption.is_kept(child) else "removes that resource"
+            "leaves that resource in Keystone"
+            if probed.retain or adoption.keeps_resource_on_delete(child)
+            else "removes that resource"
         )
         message = (
             f"{mention(probed.child)} was created for {former} by an earlier order with the same name, and cannot be"
             f" reused for {probed.wording.named}. Delete this order, which {effect}, and then create it again."
         )
         return ChildState(phase=Phase.REFUSED, message=message)
-    if adoption.begun_by_another(child, seen.uid):
+    if adoption.was_started_by_other_order(child, seen.uid):
         # The child still has its temporary name, so this order can reuse it after claiming the real name.
         return creation.take_claim(order, probed, seen)
     return None
@@ -126,7 +128,7 @@ def _check_adopted_foreign(probed: ManagedResource, child: Child, seen: Observed
         f"The order's {probed.wording.named} ({own_id}) no longer exists in Keystone. A different resource now has"
         f" that name in {probed.wording.where}: {child.status.id}. {probed.wording.remedy}"
     )
-    return ChildState(phase=Phase.COLLISION, message=message, writes=(abandon(child, probed.child),))
+    return ChildState(phase=Phase.COLLISION, message=message, writes=(detach_and_delete(child, probed.child),))
 
 
 def _check_replaced_project(probed: ManagedResource, child: Child) -> ChildState | None:
@@ -151,7 +153,7 @@ def _check_refused_as_duplicate(
     With `adopt`, a child that has an id is created again, to adopt that resource. Any other child is deleted if the
     name is still taken, and retried if it is free. Returns None without a 409, or if the child's resource is in use.
     """
-    if not korc.conflicts(child) or not adoption.never_named(child):
+    if not korc.has_name_conflict(child) or not adoption.never_had_real_name(child):
         return None
     if probed.adopt and child.status.id:
         # Recreate the child, because K-ORC adopts an existing resource only for an object that has no ID yet.
@@ -162,7 +164,7 @@ def _check_refused_as_duplicate(
     return (
         _find_restored_project(probed, child, wanted, seen)
         or _delete_if_name_is_taken(probed, child, seen)
-        or retry_latched(child, seen)
+        or retry_terminal_error(child, seen)
     )
 
 
@@ -186,7 +188,7 @@ def _find_restored_project(probed: ManagedResource, child: Child, wanted: Body, 
     return (
         drift.check_unchanged(probed, child, wanted, seen)
         or drift.check_import_is_recent(probed, seen)
-        or retry_latched(child, seen)
+        or retry_terminal_error(child, seen)
     )
 
 
@@ -211,7 +213,7 @@ def _delete_if_name_is_taken(probed: ManagedResource, child: Child, seen: Observ
 
 def _update_if_outdated(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Applies the manifest to a child that differs from it, once that is safe."""
-    if as_declared(child, wanted):
+    if matches_manifest(child, wanted):
         return None
     update = drift.apply_manifest(probed, child, wanted)
     if includes(child.spec, wanted["spec"]):
@@ -222,11 +224,11 @@ def _update_if_outdated(probed: ManagedResource, child: Child, wanted: Body, see
 
 def _apply_deletion_policy(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Sets whether the resource outlives the child, once that is safe."""
-    if probed.retain is None or probed.retain == adoption.is_kept(child):
+    if probed.retain is None or probed.retain == adoption.keeps_resource_on_delete(child):
         return None
     message = f"Applying the order's deletion policy to {mention(probed.child)}."
     change = ChildState(
-        phase=Phase.WAITING, message=message, writes=(on_delete(child, retain=probed.retain),), child=child
+        phase=Phase.WAITING, message=message, writes=(set_deletion_policy(child, retain=probed.retain),), child=child
     )
     return _check_safe_to_wake_korc(probed, child, wanted, seen) or change
 
@@ -247,18 +249,20 @@ def _next_attempt(probed: ManagedResource, child: Child, seen: Observed) -> Chil
 
     # A 409 means that the resource appeared between K-ORC's search and its create request. With `adopt`, a retry adopts
     # that resource.
-    can_adopt_duplicate = probed.adopt and korc.conflicts(child) and not child.status.id
-    if korc.transport_latched(child) or can_adopt_duplicate:
-        return retry_latched(child, seen)
+    can_adopt_duplicate = probed.adopt and korc.has_name_conflict(child) and not child.status.id
+    if korc.stopped_on_transient_error(child) or can_adopt_duplicate:
+        return retry_terminal_error(child, seen)
 
-    if not child.status.id and korc.idle(child) and korc.terminal_error(child) is None:
+    if not child.status.id and korc.is_idle(child) and korc.terminal_error(child) is None:
         # The ID is missing from the status. Trigger a reconciliation, because K-ORC would not search for the resource
         # again by itself.
         message = (
             f"{mention(probed.child)} has no Keystone ID in its status. K-ORC will search for the resource in"
             " Keystone again."
         )
-        return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
+        return ChildState(
+            phase=Phase.WAITING, message=message, writes=(force_korc_retry(child, seen.now),), child=child
+        )
     return None
 
 
@@ -267,7 +271,7 @@ def _state_from_korc_status(probed: ManagedResource, child: Child, wanted: Body,
     reported = state_of(child, is_ready=_is_ready(probed, child, wanted))
     wake_up = waking.guarded_wake_up(child, seen)
     if reported.ready or not wake_up:
-        return updates.without_probe(probed, seen, reported)
+        return updates.with_probe_deletion(probed, seen, reported)
     return _check_safe_to_wake_korc(probed, child, wanted, seen, failure=reported) or replace(reported, writes=wake_up)
 
 
@@ -300,7 +304,7 @@ def _check_safe_to_wake_korc(
             # Check that the real name is still free, because Keystone allows duplicate service names, unlike user
             # names.
             return _delete_if_name_is_taken(probed, child, seen)
-        if korc.just_fetched(child, seen.now):
+        if korc.was_just_fetched(child, seen.now):
             # Skip the drift check, because K-ORC created the resource only seconds ago.
             return None
     return updates.check_before_write(probed, child, wanted, seen, failure)
@@ -314,10 +318,10 @@ def _check_search_by_name(probed: ManagedResource, child: Child, wanted: Body, s
     if probed.adopt:
         # With `adopt`, the order accepts any resource that has this name.
         return None
-    if adoption.finds_only_own(child) or legacy.is_nameless(child):
+    if adoption.can_adopt_only_own(child) or legacy.is_nameless(child):
         # K-ORC will search by the order's tag or temporary name, so it cannot match someone else's resource.
         return None
-    if not korc.idle(child):
+    if not korc.is_idle(child):
         # K-ORC is already searching for this name, so triggering another attempt adds no risk.
         return None
     if obstacle := probing.check_name(probed, child, seen):

@@ -14,7 +14,7 @@ from dataclasses import replace
 from workflows.api.child import Child
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup
-from workflows.keystone.child import state_of, unlatch
+from workflows.keystone.child import force_korc_retry, state_of
 from workflows.keystone.provision import adoption, drift, probing
 from workflows.keystone.provision.probing import ManagedResource
 from workflows.reconcile.observed import Body, Observed, mention
@@ -41,7 +41,7 @@ def check_before_write(
     )
 
 
-def while_disabled(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
+def check_disabled(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Reports a resource that is disabled, and repeats its import until an administrator has enabled it."""
     if not adoption.declares_disabled(child) or not child.status.id:
         return None
@@ -67,12 +67,12 @@ def while_disabled(probed: ManagedResource, child: Child, wanted: Body, seen: Ob
     return drift.with_probe_refresh(by_id, seen, ChildState(phase=Phase.FAILED, message=message))
 
 
-def if_vanished(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
+def check_deleted_in_keystone(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
     """Handles a child on which K-ORC has stopped after a 404. Returns None for any other child.
 
     A gateway may have sent that 404, so K-ORC is woken if an import finds the resource.
     """
-    if not korc.vanished(child):
+    if not korc.is_deleted_in_keystone(child):
         return None
     obstacle = check_before_write(probed, child, wanted, seen)
     if obstacle is None:
@@ -80,7 +80,9 @@ def if_vanished(probed: ManagedResource, child: Child, wanted: Body, seen: Obser
             f"{probed.wording.subject} was reported missing, but exists in Keystone. Waiting for K-ORC to refresh its"
             " status."
         )
-        return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
+        return ChildState(
+            phase=Phase.WAITING, message=message, writes=(force_korc_retry(child, seen.now),), child=child
+        )
 
     probe = seen.of(probed.probe)
     # If the probe has found the resource, K-ORC's 404 was wrong, so report what blocks the retry instead.
@@ -91,7 +93,7 @@ def if_vanished(probed: ManagedResource, child: Child, wanted: Body, seen: Obser
     return replace(reported, message=f"{reported.message}. {probed.wording.recreate}", writes=obstacle.writes)
 
 
-def without_probe(probed: ManagedResource, seen: Observed, state: ChildState) -> ChildState:
+def with_probe_deletion(probed: ManagedResource, seen: Observed, state: ChildState) -> ChildState:
     """Adds to `state` the deletion of a probe that no write needs any more."""
     probe = seen.of(probed.probe)
     if probe is None or probe.deleting or not probed.marks.own(probe.metadata):

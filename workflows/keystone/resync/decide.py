@@ -105,7 +105,7 @@ class DriftCheck:
         return state.model_copy(update={"id": new_id, "asked_at": seen.now, "wanted": False})
 
     def reply(self, state: InspectionState, seen: Observed) -> InspectionProgress:
-        return probes.decide_reply(state.id, self.subjects(seen), self.children, seen)
+        return probes.decide_inspection(state.id, self.subjects(seen), self.children, seen)
 
     def final_writes(self, reply: InspectionProgress, seen: Observed) -> FinalWrites:
         writes: list[Write] = []
@@ -207,7 +207,7 @@ class DriftCheck:
         if state.failing_since is not None:
             pauses.append(max(LEAST_PAUSE, _backoff_after(asked_at - state.failing_since)))
         for child in self.subjects(seen):
-            if record.is_in_doubt(child) and not state.failure:
+            if record.is_inspection_requested(child) and not state.failure:
                 pauses.append(LEAST_PAUSE)
             finding = record.finding_of(child)
             if finding is None:
@@ -242,7 +242,7 @@ class DriftCheck:
             return bool(spec.get("existing") or spec.get("group"))
         if child.kind == kinds.KORC_ENDPOINT:
             # Skip a detached Endpoint, because a newer child now manages its Keystone endpoint.
-            return not adoption.is_kept(child)
+            return not adoption.keeps_resource_on_delete(child)
         return True
 
     @property
@@ -251,7 +251,7 @@ class DriftCheck:
         return bool(order.paused) or order.restoring
 
 
-def closed(state: InspectionState, reply: InspectionProgress, now: datetime) -> InspectionState:
+def finish_inspection(state: InspectionState, reply: InspectionProgress, now: datetime) -> InspectionState:
     """Returns the state after an inspection that has ended or failed."""
     failing_since = None
     if reply.failure:

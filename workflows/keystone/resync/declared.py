@@ -22,7 +22,7 @@ KEYSTONE = Inspector(
 )
 
 
-def in_keystone(
+def keystone_inspection(
     condition: ConditionType,
     *,
     catalog: ConditionType | None = None,

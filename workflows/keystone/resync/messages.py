@@ -91,7 +91,7 @@ def _describe_missing(inputs: StepInput, child: Child, by_name: Mapping[str, Chi
         return f"{_describe_resource(child)} was renamed or deleted in Keystone."
     if inputs.ref.kind == kinds.KEYSTONE_SERVICE.kind:
         spec = KeystoneServiceSpec.model_validate(inputs.order.spec)
-        return f"{deleted} {recreate.resource(spec, child, project_is_gone=project_is_gone)}"
+        return f"{deleted} {recreate.resource_instructions(spec, child, project_is_gone=project_is_gone)}"
     if projects.IMPORTS in child.metadata.labels:
         return f"{deleted} To use a different project, ask the platform team to allow its ID. {_ORDER_AGAIN}"
     if "import" in child.spec:
@@ -123,7 +123,7 @@ def _describe_changed(child: Child, finding: RecordedFinding, region: str) -> st
     if finding.disabled:
         changes.append("was disabled")
         options.append("--enable")
-    expected = record.expected(child, region)
+    expected = record.expected_values(child, region)
     for field, value in finding.changed.items():
         option = OPTIONS.get(field, field)
         changes.append(f"was renamed to {value!r}" if field == "name" else f"had its {option} changed to {value!r}")

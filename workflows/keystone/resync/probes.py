@@ -82,7 +82,7 @@ def discard_all(probes: Sequence[Child], seen: Observed, *, failing: bool = Fals
     return tuple(due for probe in probes for due in discard(probe, seen, failing=failing))
 
 
-def decide_reply(
+def decide_inspection(
     inspection_id: str, subjects: Sequence[Child], children: Manifests, seen: Observed
 ) -> InspectionProgress:
     """Returns the next writes of the inspection of these children, or its findings once it is complete."""
@@ -99,7 +99,7 @@ def decide_reply(
     if unanswered := _confirm_keystone_responds(before, children, seen):
         return unanswered
     imports = [_probe_manifest(child, stamp, children) for child in subjects]
-    if unanswered := _until_reported(imports, children, seen):
+    if unanswered := _wait_for_imports(imports, children, seen):
         return unanswered
     probes = _live_objects(imports, seen)
     empty = [
@@ -136,7 +136,7 @@ def _confirm_missing(
 
 def _confirm_keystone_responds(proof: Body, children: Manifests, seen: Observed) -> InspectionProgress | None:
     """Creates the proof and waits for it. Returns None once it has resolved, which shows that Keystone responds."""
-    if unanswered := _until_reported([proof], children, seen):
+    if unanswered := _wait_for_imports([proof], children, seen):
         return unanswered
     live = seen.of(proof)
     if live is not None and live.status.id:
@@ -145,8 +145,8 @@ def _confirm_keystone_responds(proof: Body, children: Manifests, seen: Observed)
         # Run an import by ID to learn why the search failed. K-ORC hides the errors of a search, such as a rejected
         # credential.
         meta = {**proof["metadata"], "name": children.name(f"cause{SUFFIX}")}
-        cause = lookup.importing({**proof, "metadata": meta}, children.plane.cred_ref, {"id": korc.NO_ID})
-        if failed := _until_reported([cause], children, seen):
+        cause = lookup.with_import_spec({**proof, "metadata": meta}, children.plane.cred_ref, {"id": korc.NO_ID})
+        if failed := _wait_for_imports([cause], children, seen):
             return failed
     return InspectionProgress(
         failure="K-ORC's test lookup of a resource that always exists in Keystone found nothing. A gateway may"
@@ -154,7 +154,7 @@ def _confirm_keystone_responds(proof: Body, children: Manifests, seen: Observed)
     )
 
 
-def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Observed) -> InspectionProgress | None:
+def _wait_for_imports(bodies: Sequence[Body], children: Manifests, seen: Observed) -> InspectionProgress | None:
     """Creates the imports and waits for them. Returns None once each has found its resource, or has found nothing."""
     if absent := [body for body in bodies if seen.of(body) is None]:
         return InspectionProgress(writes=tuple(write(WriteOperation.CREATE, body) for body in absent), linger=True)
@@ -171,7 +171,9 @@ def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Observed)
         # Fail the inspection instead of waiting for K-ORC's retry, because a late result could hide a Keystone outage.
         has_failed = korc.is_retrying(probe) or korc.terminal_error(probe) is not None
         if has_failed or korc.age(probe, seen.now) > PATIENCE:
-            return InspectionProgress(failure=korc.quoted(probe), refused=korc.login_refused(probe))
+            return InspectionProgress(
+                failure=korc.quote_latest_message(probe), refused=korc.is_authentication_rejected(probe)
+            )
     return InspectionProgress(linger=True) if pending else None
 
 
@@ -195,14 +197,17 @@ def _collect_findings(
     failure = ""
     for child, probe in zip(subjects, probes, strict=True):
         if korc.read_probe(probe) is korc.ImportResult.ABSENT:
-            findings[child.metadata.uid] = record.missing(child, seen.now)
+            findings[child.metadata.uid] = record.missing_finding(child, seen.now)
         elif korc.terminal_error(probe) is not None:
             # Several resources match, for example when a role is also inherited. The resource exists, so report no
             # drift.
             findings[child.metadata.uid] = None
         elif _is_inconclusive(child, probe):
-            failure = f"K-ORC has not yet updated the {child.kind.kind.lower()} {child.status.id}: {korc.quoted(child)}"
-        elif korc.up_to_date(probe) or not record.is_compared(child):
+            failure = (
+                f"K-ORC has not yet updated the {child.kind.kind.lower()} {child.status.id}:"
+                f" {korc.quote_latest_message(child)}"
+            )
+        elif korc.up_to_date(probe) or not record.has_compared_fields(child):
             findings[child.metadata.uid] = record.compare(child, probe, region, seen.now)
         else:
             failure = (
@@ -219,7 +224,7 @@ def _is_inconclusive(child: Child, probe: Child) -> bool:
         # Always report a disabled user, because it cannot log in even if K-ORC is still trying to set its next
         # password.
         return False
-    return record.is_compared(child) and not korc.up_to_date(child) and not record.has_finding(child)
+    return record.has_compared_fields(child) and not korc.up_to_date(child) and not record.has_finding(child)
 
 
 def _proof_manifest(name: str, stamp: str, children: Manifests) -> dict[str, Any]:
@@ -232,9 +237,9 @@ def _proof_manifest(name: str, stamp: str, children: Manifests) -> dict[str, Any
 
 
 def _probe_manifest(child: Child, stamp: str, children: Manifests) -> dict[str, Any]:
-    body = lookup.helper(child.kind, child.metadata.name + SUFFIX, child.metadata.namespace, children.marks)
+    body = lookup.temporary_child(child.kind, child.metadata.name + SUFFIX, child.metadata.namespace, children.marks)
     body["metadata"]["annotations"] = {_STAMP: stamp}
-    return lookup.importing(body, children.plane.cred_ref, _import_spec(child))
+    return lookup.with_import_spec(body, children.plane.cred_ref, _import_spec(child))
 
 
 def _import_spec(child: Child) -> Body:

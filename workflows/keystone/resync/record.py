@@ -90,7 +90,7 @@ def request_inspection(child: Child) -> tuple[Write, ...]:
     return () if has_finding(child) else (annotate(reference_to(child), FINDING, IN_DOUBT),)
 
 
-def is_in_doubt(child: Child) -> bool:
+def is_inspection_requested(child: Child) -> bool:
     return child.metadata.annotations.get(FINDING) == IN_DOUBT
 
 
@@ -99,11 +99,11 @@ def version_of(child: Child) -> str:
     return f"{child.metadata.uid}/{child.metadata.generation}/{child.status.id}"
 
 
-def missing(child: Child, now: datetime) -> RecordedFinding:
+def missing_finding(child: Child, now: datetime) -> RecordedFinding:
     return RecordedFinding(missing=True, version=version_of(child), since=_first_found_at(child, now))
 
 
-def is_compared(child: Child) -> bool:
+def has_compared_fields(child: Child) -> bool:
     """True if the resource can be disabled or changed, so that finding its id is not enough."""
     return child.kind in _COMPARED
 
@@ -115,15 +115,15 @@ def compare(child: Child, probe: Child, region: str, now: datetime) -> RecordedF
     """
     if probe.status.id != child.status.id:
         # The search by name found a resource with a different ID, so report the order's own resource as missing.
-        return missing(child, now)
-    if not is_compared(child):
+        return missing_finding(child, now)
+    if not has_compared_fields(child):
         return None
     actual = dict(probe.status.resource)
     # Compare the region only if K-ORC reports one, which older versions do not.
     if region_of(probe) or region_of(child):
         actual["region"] = region_of(probe)
     changed = {}
-    for field, value in expected(child, region).items():
+    for field, value in expected_values(child, region).items():
         actual_value = str(actual.get(field) or "")
         if field in actual and not _is_same(child, actual_value, value):
             changed[field] = actual_value
@@ -141,7 +141,7 @@ def _is_same(child: Child, actual: str, wanted: str) -> bool:
     return actual.strip() == wanted.strip()
 
 
-def expected(child: Child, region: str) -> dict[str, str]:
+def expected_values(child: Child, region: str) -> dict[str, str]:
     """Returns the values that the resource should have: as declared, or else as K-ORC has last read them."""
     known = {**child.status.resource, **korc.declared_resource(child)}
     values = {field: str(known[field]) for field in _COMPARED.get(child.kind, ()) if field in known}

@@ -23,10 +23,10 @@ from workflows.api.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
 from workflows.api.orders.keystoneservice import Endpoint
 from workflows.children.manifests import Manifests
 from workflows.children.removal import RemovalDecision
-from workflows.children.state import ChildState, Phase, blocking, writes_of
+from workflows.children.state import ChildState, Phase, worst_unready_state, writes_of
 from workflows.keystone import korc, lookup
-from workflows.keystone.child import blocked, decide_child, decide_import, detach_without_login
-from workflows.keystone.manifests import imported, managed
+from workflows.keystone.child import blocked_decision, decide_child, decide_import, detach_without_login
+from workflows.keystone.manifests import import_manifest, managed_manifest
 from workflows.keystone.provision import adoption
 from workflows.keystone.provision.probing import ManagedResource, MessageParts
 from workflows.keystone.services import endpoints
@@ -67,15 +67,17 @@ class CatalogManifests:
 
     @property
     def service(self) -> dict[str, Any]:
-        return managed(self.children, KORC_SERVICE, "service", {"type": self.type, "name": self.name, "enabled": True})
+        return managed_manifest(
+            self.children, KORC_SERVICE, "service", {"type": self.type, "name": self.name, "enabled": True}
+        )
 
     @property
     def probe(self) -> dict[str, Any]:
-        return imported(self.children, KORC_SERVICE, "service-probe", {"type": self.type, "name": self.name})
+        return import_manifest(self.children, KORC_SERVICE, "service-probe", {"type": self.type, "name": self.name})
 
     @property
     def region(self) -> dict[str, Any]:
-        return imported(self.children, KORC_REGION, "region", {"name": self.children.plane.region})
+        return import_manifest(self.children, KORC_REGION, "region", {"name": self.children.plane.region})
 
     @property
     def claim(self) -> str:
@@ -140,7 +142,7 @@ class CatalogManifests:
         return bodies
 
     def probed(self, *, remedy: str, recreate: str) -> ManagedResource:
-        """Describes the Service, its probe and its claim for `decide_probed`.
+        """Describes the Service, its probe and its claim for `decide_managed_resource`.
 
         `MessageParts` explains the two arguments.
         """
@@ -159,7 +161,7 @@ class CatalogManifests:
     def _endpoint(self, declared: Endpoint, suffix: str, **more: str) -> dict[str, Any]:
         service = self.children.name("service")
         resource = {"interface": declared.interface, "url": declared.url, "serviceRef": service, "enabled": True}
-        return managed(self.children, KORC_ENDPOINT, suffix.format(declared.interface), resource | more)
+        return managed_manifest(self.children, KORC_ENDPOINT, suffix.format(declared.interface), resource | more)
 
 
 def decide_endpoints(
@@ -173,13 +175,13 @@ def decide_endpoints(
     live = entry.own(entry.service, seen)
     # Add endpoints only after the service has its real name without a collision, because clients find a service by its
     # type and would start using them.
-    if live is None or adoption.is_interim(live) or service.phase in (Phase.REFUSED, Phase.COLLISION):
+    if live is None or adoption.declares_temporary_name(live) or service.phase in (Phase.REFUSED, Phase.COLLISION):
         return []
 
     states = _region_states(entry, seen)
     may_create = service.ready and all(state.ready for state in states)
     if may_create and any(_is_new(entry, declared, seen) for declared in entry.endpoints):
-        unused = endpoints.decide_unused(_endpoints_to_probe(entry, seen), entry.children, seen)
+        unused = endpoints.check_no_foreign_endpoint(_endpoints_to_probe(entry, seen), entry.children, seen)
         obstacles = [state for state in (check, unused) if not state.ready]
         states += obstacles
         may_create = not obstacles
@@ -219,8 +221,8 @@ def decide_condition(
     swept   the removal of the endpoints that are no longer needed
     """
     writes = (*writes_of(states), *swept.writes)
-    if blocker := blocking(states):
-        return replace(blocked(type_, entry.children.plane, blocker, reasons), writes=writes)
+    if blocker := worst_unready_state(states):
+        return replace(blocked_decision(type_, entry.children.plane, blocker, reasons), writes=writes)
     if swept.left:
         verdict = not_ready(type_, reasons[Phase.WAITING], f"Waiting for {'; '.join(swept.left)}.")
         return Decision(verdict=verdict, writes=writes, linger=swept.linger)
@@ -231,7 +233,7 @@ def decide_condition(
     return Decision(verdict=verdict, writes=writes)
 
 
-def describe_plain(entry: CatalogManifests, seen: Observed) -> str:
+def describe_regionless_endpoints(entry: CatalogManifests, seen: Observed) -> str:
     """Returns the advice for endpoints without a region, or an empty string if there are none.
 
     The advice ends in commands to copy, so nothing may follow it in a message.
@@ -304,7 +306,7 @@ def _move_to_region(entry: CatalogManifests, declared: Endpoint, seen: Observed)
     plain = _regionless_child_to_move(entry, declared, seen)
     if plain is None:
         return None
-    if obstacle := endpoints.check_in_place(entry.endpoint(declared), plain, entry.children, seen):
+    if obstacle := endpoints.check_endpoint_unchanged(entry.endpoint(declared), plain, entry.children, seen):
         return obstacle
     return decide_child(entry.regional_endpoint(declared), entry.children.marks, seen)
 
@@ -330,7 +332,7 @@ def _is_replaced(plain: Child, successor: Child | None) -> bool:
     if successor is None:
         return False
     has_other_endpoint = bool(plain.status.id) and plain.status.id != successor.status.id
-    return has_other_endpoint or adoption.is_kept(plain)
+    return has_other_endpoint or adoption.keeps_resource_on_delete(plain)
 
 
 def _detach_replaced_endpoint(entry: CatalogManifests, declared: Endpoint, seen: Observed) -> ChildState | None:

@@ -1,7 +1,7 @@
 """Decides on the endpoints of a service, for the kinds that register one.
 
 K-ORC adopts any endpoint of the service that has the child's interface and URL, and its region if it has one.
-`decide_unused` shows that there is none. A write to an existing endpoint is guarded like any other
+`check_no_foreign_endpoint` shows that there is none. A write to an existing endpoint is guarded like any other
 (`workflows.keystone.provision.updates`). K-ORC never changes a region, so an endpoint that an administrator has moved
 to another region stays there.
 """
@@ -16,7 +16,7 @@ from workflows.api.kinds import KORC_ENDPOINT
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, foreign_or_deleting
 from workflows.keystone import ids, korc, lookup
-from workflows.keystone.child import decide_child, unlatch
+from workflows.keystone.child import decide_child, force_korc_retry
 from workflows.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 from workflows.keystone.manifests import with_enabled
 from workflows.keystone.provision import adoption, updates
@@ -32,7 +32,7 @@ def decide_endpoint(wanted: Body, children: Manifests, seen: Observed, joins: Ma
     probed = _managed_endpoint(wanted, children)
     if live is None or not live.status.id or foreign_or_deleting(live, children.marks):
         # The order has no active endpoint in Keystone, so there is no drift to check for before writing.
-        return updates.without_probe(probed, seen, decide_child(wanted, children.marks, seen, joins))
+        return updates.with_probe_deletion(probed, seen, decide_child(wanted, children.marks, seen, joins))
 
     if adoption.declares_disabled(live):
         # Keep the endpoint disabled, because an order must never enable what an administrator has disabled.
@@ -46,15 +46,15 @@ def decide_endpoint(wanted: Body, children: Manifests, seen: Observed, joins: Ma
     if state.writes:
         return state
     state = (
-        updates.if_vanished(probed, live, wanted, seen)
-        or updates.while_disabled(probed, live, wanted, seen)
+        updates.check_deleted_in_keystone(probed, live, wanted, seen)
+        or updates.check_disabled(probed, live, wanted, seen)
         or _check_reported_region(live, wanted, children, seen)
-        or updates.without_probe(probed, seen, state)
+        or updates.with_probe_deletion(probed, seen, state)
     )
     return ids.with_id_recorded(state, live)
 
 
-def check_in_place(wanted: Body, live: Child, children: Manifests, seen: Observed) -> ChildState | None:
+def check_endpoint_unchanged(wanted: Body, live: Child, children: Manifests, seen: Observed) -> ChildState | None:
     """Reads the endpoint from Keystone by its id, and returns None if it was not changed by hand.
 
     Otherwise it returns the wait for that import, or the change: another URL, interface, region or `enabled`.
@@ -102,7 +102,7 @@ def could_adopt(wanted: Body, seen: Observed) -> bool:
     return bool(korc.declared_resource(live).get("url") != wanted["spec"]["resource"]["url"])
 
 
-def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Observed) -> ChildState:
+def check_no_foreign_endpoint(wanted: Sequence[Body], children: Manifests, seen: Observed) -> ChildState:
     """Looks for foreign endpoints with these interfaces and URLs. The state is READY if Keystone has none."""
     if not wanted:
         return ChildState(phase=Phase.READY)
@@ -112,7 +112,7 @@ def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Observed) -
         proof=_proof_manifest(children),
         marks=children.marks,
         message="Checking whether the service already has an endpoint with the requested interface and URL",
-        is_empty=lambda probe: korc.pending_external(probe) or probe.status.id in own_ids,
+        is_empty=lambda probe: korc.import_found_nothing(probe) or probe.status.id in own_ids,
     )
     match look_up(foreign, seen):
         case LookupPending() as asking:
@@ -124,7 +124,7 @@ def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Observed) -
 
 
 def probes_of(wanted: Sequence[Body], children: Manifests) -> set[str]:
-    """Returns the names of the imports that `decide_unused` needs for these endpoints."""
+    """Returns the names of the imports that `check_no_foreign_endpoint` needs for these endpoints."""
     if not wanted:
         return set()
     names = {endpoint["metadata"]["name"] + lookup.BY_FILTER for endpoint in wanted}
@@ -148,10 +148,10 @@ def _check_reported_region(live: Child, wanted: Body, children: Manifests, seen:
     """
     if not korc.up_to_date(live) or not _is_in_other_region(live, children):
         return None
-    if obstacle := check_in_place(wanted, live, children, seen):
+    if obstacle := check_endpoint_unchanged(wanted, live, children, seen):
         return obstacle
     message = f"The endpoint {live.status.id} is back in its region. Waiting for K-ORC to refresh its status."
-    return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(live, seen.now),), child=live)
+    return ChildState(phase=Phase.WAITING, message=message, writes=(force_korc_retry(live, seen.now),), child=live)
 
 
 def _makes_korc_write(due: Write, live: Child) -> bool:
@@ -165,8 +165,8 @@ def _probe_manifest(endpoint: Body, suffix: str, children: Manifests) -> Body:
     resource = endpoint["spec"]["resource"]
     filter_ = {field: resource[field] for field in (*adoption.ENDPOINT_FIELDS, "regionRef") if field in resource}
     name = endpoint["metadata"]["name"] + suffix
-    body = lookup.helper(KORC_ENDPOINT, name, children.plane.namespace, children.marks)
-    return lookup.importing(body, children.plane.cred_ref, {"filter": filter_})
+    body = lookup.temporary_child(KORC_ENDPOINT, name, children.plane.namespace, children.marks)
+    return lookup.with_import_spec(body, children.plane.cred_ref, {"filter": filter_})
 
 
 def _proof_manifest(children: Manifests) -> Body:

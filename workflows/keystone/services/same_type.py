@@ -42,7 +42,7 @@ def _age_and_name(child: Child) -> tuple[str, str]:
 
 
 def _is_in_catalog(child: Child) -> bool:
-    if not child.status.id or child.deleting or korc.vanished(child):
+    if not child.status.id or child.deleting or korc.is_deleted_in_keystone(child):
         return False
     if child.metadata.name.endswith(PROBE):
         # Ignore probes, because they are never refreshed and are deleted within seconds.

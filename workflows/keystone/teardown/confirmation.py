@@ -22,7 +22,7 @@ from workflows.api.kinds import (
 from workflows.children.removal import SWEPT_WITH
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc
-from workflows.keystone.child import switch_login
+from workflows.keystone.child import switch_credentials_ref
 from workflows.keystone.lookup import (
     BY_FILTER,
     PROBE,
@@ -30,13 +30,13 @@ from workflows.keystone.lookup import (
     Lookup,
     LookupPending,
     ResourceFound,
-    asking,
-    helper,
-    importing,
     is_given_up,
     is_importable,
     look_up,
+    pending_lookup,
     proof_for,
+    temporary_child,
+    with_import_spec,
 )
 from workflows.keystone.teardown.revocation import (
     ADOPTER,
@@ -48,13 +48,13 @@ from workflows.keystone.teardown.revocation import (
     Revocation,
     domain_of,
     imported_id,
-    joined_by,
+    referenced_objects,
 )
 from workflows.reconcile.decision import WriteOperation, write
 from workflows.reconcile.observed import Body, ObjectKey, Observed, reference
 
 
-def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Observed) -> ChildState:
+def confirm_revocation(revocation: Revocation, plane: ControlPlane, seen: Observed) -> ChildState:
     """Confirms a revocation after the child's deletion. READY means that the resource is gone.
 
     If the resource is still found, a temporary child adopts it and is deleted, which deletes the resource.
@@ -65,15 +65,19 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Observed) -> 
     probe = wanted.probes[-1]
     adopter = revocation.child(ADOPTER)
     live_adopter = seen.of(adopter)
-    if live_adopter is not None and not live_adopter.deleting and (switch := switch_login(live_adopter, login)):
+    if (
+        live_adopter is not None
+        and not live_adopter.deleting
+        and (switch := switch_credentials_ref(live_adopter, login))
+    ):
         # The ControlPlane's credential has changed, so update the adopting object first.
-        return asking(message, live_adopter, *switch).state()
+        return pending_lookup(message, live_adopter, *switch).state()
 
     match look_up(wanted, seen):
         case ResourceFound(live) if not korc.available(live):
             # The probe has no usable result, because several resources match or K-ORC has reported only the ID so far.
             repeat = (write(WriteOperation.DELETE, probe),) if is_given_up(live, seen.now) else ()
-            return asking(message, live, *repeat).state()
+            return pending_lookup(message, live, *repeat).state()
         case ResourceFound() if live_adopter is None:
             # The child is gone, but its resource is still in Keystone. Adopt the resource with a temporary object,
             # whose deletion will remove it.
@@ -87,7 +91,7 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Observed) -> 
             # Keystone.
             is_due = live_adopter.status.conditions and not live_adopter.deleting
             deletion = (write(WriteOperation.DELETE, adopter),) if is_due else ()
-            return asking(message, live_adopter, *deletion).state()
+            return pending_lookup(message, live_adopter, *deletion).state()
         case LookupPending() as unfinished:
             return unfinished.state()
         case _:
@@ -104,10 +108,10 @@ def _lookup_of(revocation: Revocation, plane: ControlPlane, seen: Observed) -> L
         # project.
         probes.append(project)
         filter_["projectRef"] = project["metadata"]["name"]
-    for field, substitute in substitutes(revocation, login, seen).items():
+    for field, substitute in substitute_imports(revocation, login, seen).items():
         probes.append(substitute)
         filter_[field] = substitute["metadata"]["name"]
-    probes.append(importing(revocation.child(BY_FILTER), login, {"filter": filter_}))
+    probes.append(with_import_spec(revocation.child(BY_FILTER), login, {"filter": filter_}))
     knows_project = project is not None or ON_PROJECT in revocation.probe.metadata.annotations
 
     def is_empty(probe: Child) -> bool:
@@ -130,7 +134,7 @@ def _project_import(revocation: Revocation, login: Body, seen: Observed) -> dict
     name = revocation.filter.get("projectRef", marks.prefix)
     if revocation.kind != KORC_ROLE_ASSIGNMENT or name.startswith(marks.prefix):
         return None
-    body = helper(KORC_PROJECT, revocation.name + PROJECT_SUBSTITUTE, namespace, marks)
+    body = temporary_child(KORC_PROJECT, revocation.name + PROJECT_SUBSTITUTE, namespace, marks)
     body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
     ordered = reference(KORC_PROJECT, namespace, name)
     if not seen.has_read(ordered):
@@ -144,10 +148,10 @@ def _project_import(revocation: Revocation, login: Body, seen: Observed) -> dict
         if is_same and seen.of(body) is None:
             return None
     id_ = id_ or (project.status.id if project else "")
-    return importing(body, login, {"id": id_}) if id_ else None
+    return with_import_spec(body, login, {"id": id_}) if id_ else None
 
 
-def substitutes(revocation: Revocation, login: Body, seen: Observed) -> dict[str, dict[str, Any]]:
+def substitute_imports(revocation: Revocation, login: Body, seen: Observed) -> dict[str, dict[str, Any]]:
     """Returns an import by id for the role or the group whose own import is gone, by the field of the filter."""
     meta = revocation.probe.metadata
     ids = {"roleRef": imported_id(revocation.probe), "groupRef": meta.annotations.get(OF_GROUP, "")}
@@ -159,11 +163,11 @@ def substitutes(revocation: Revocation, login: Body, seen: Observed) -> dict[str
             continue
         own = reference(kind, meta.namespace, name)
         is_gone = seen.has_read(own) and seen.of(own) is None
-        body = helper(kind, revocation.name + suffix, meta.namespace, revocation.marks)
+        body = temporary_child(kind, revocation.name + suffix, meta.namespace, revocation.marks)
         body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
         # Keep using an existing import by ID, because a recreated import by name could find a different resource.
         if is_gone or seen.of(body) is not None:
-            imports[field] = importing(body, login, {"id": id_})
+            imports[field] = with_import_spec(body, login, {"id": id_})
     return imports
 
 
@@ -174,7 +178,7 @@ def _found_nothing(probe: Child, seen: Observed, *, knows_project: bool) -> bool
 
     knows_project  the project can be imported by its id, so a missing object for it proves nothing
     """
-    if korc.pending_external(probe):
+    if korc.import_found_nothing(probe):
         return True
     message = korc.latest_message(probe)
     awaits_import_by_id = f"{PROBE} to be created" in message or (knows_project and "Project/" in message)
@@ -182,7 +186,7 @@ def _found_nothing(probe: Child, seen: Observed, *, knows_project: bool) -> bool
         # K-ORC is waiting for a role, user, group or project whose object no longer exists, so treat the access as
         # revoked.
         return True
-    joined = map(seen.of, joined_by(korc.import_filter(probe), probe.metadata.namespace))
+    joined = map(seen.of, referenced_objects(korc.import_filter(probe), probe.metadata.namespace))
     return any(live is not None and cannot_resolve(live, seen) for live in joined)
 
 
@@ -192,8 +196,8 @@ def cannot_resolve(child: Child, seen: Observed) -> bool:
 
 
 def _will_not_resolve(child: Child) -> bool:
-    has_failed = korc.idle(child) and not korc.available(child)
-    return has_failed or korc.pending_external(child)
+    has_failed = korc.is_idle(child) and not korc.available(child)
+    return has_failed or korc.import_found_nothing(child)
 
 
 def _lacks_domain(child: Child, seen: Observed) -> bool:

@@ -23,7 +23,7 @@ _NO_DIRECT_GRANT = "Could not find role assignment"
 """The text of Keystone's own 404, which a gateway's 404 lacks."""
 
 
-def blocks(child: Child) -> bool:
+def blocks_deletion(child: Child) -> bool:
     """True if an inherited grant keeps K-ORC from finishing this child's deletion."""
     if child.kind != KORC_ROLE_ASSIGNMENT or not child.deleting:
         return False

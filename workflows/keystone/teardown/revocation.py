@@ -31,23 +31,23 @@ from workflows.api.kinds import (
 )
 from workflows.children.state import ChildState
 from workflows.keystone import korc
-from workflows.keystone.child import decide_spec, switch_login
+from workflows.keystone.child import decide_spec, switch_credentials_ref
 from workflows.keystone.lookup import (
     BY_FILTER,
     PROBE,
     PROOF_AFTER,
-    asking,
-    helper,
-    importing,
+    confirm_resource_exists,
     is_fresh,
-    prove,
+    pending_lookup,
+    temporary_child,
+    with_import_spec,
 )
 from workflows.keystone.provision import adoption
 from workflows.keystone.teardown.users_login import login_is_unusable
 from workflows.reconcile.decision import Write, WriteOperation, annotate
 from workflows.reconcile.observed import Body, Observed, reference, reference_to
 from workflows.reconcile.ownership import OwnershipMarks
-from workflows.reconcile.times import parsed, rfc3339
+from workflows.reconcile.times import parse_rfc3339, rfc3339
 
 REVOKES = "c5c3.io/revokes"
 """Annotation of a probe: the filter that finds the resource of the child that is being revoked, as JSON."""
@@ -96,7 +96,7 @@ PROBED = {
 _FILTERED_BY = ("roleRef", "userRef", "groupRef", "projectRef", "domainRef", "description")
 
 
-def record_of(kind: Kind) -> tuple[Kind, str]:
+def revocation_marker(kind: Kind) -> tuple[Kind, str]:
     """Returns the kind and annotation of the probe that exists until the revocation of such a child is confirmed."""
     return PROBED[kind].probe_kind, REVOKES
 
@@ -112,10 +112,10 @@ def decide_revocation(
     """
     probe = _tracking_probe_manifest(child, marks, seen)
     id_ = probe["spec"]["import"]["id"]
-    if child.kind == KORC_APPLICATION_CREDENTIAL and id_ != korc.NO_ID and korc.has_users_login(child):
+    if child.kind == KORC_APPLICATION_CREDENTIAL and id_ != korc.NO_ID and korc.authenticates_as_user(child):
         return _verify_user_credential(child, probe, proved, marks, plane, seen)
 
-    recorded = decide_spec(importing(probe, plane.managed_cred_ref, {"id": id_}), marks, seen)
+    recorded = decide_spec(with_import_spec(probe, plane.managed_cred_ref, {"id": id_}), marks, seen)
     message = PROBED[child.kind].message
     if not recorded.ready or recorded.child is None:
         return ChildState(phase=recorded.phase, message=f"{message}: {recorded.message}", writes=recorded.writes)
@@ -125,7 +125,7 @@ def decide_revocation(
         return recorded
     if not (recorded.child.status.id or recorded.child.status.conditions):
         # K-ORC has not reconciled the probe yet, so keep waiting.
-        return asking(message, recorded.child).state()
+        return pending_lookup(message, recorded.child).state()
     return proved
 
 
@@ -138,17 +138,17 @@ def _verify_user_credential(
     """
     # A user can read only its own project, so the probe that imports this project also tests whether Keystone responds.
     login = {**credential.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
-    as_user = importing(probe, login, probe["spec"]["import"])
-    state = prove(as_user, PROBED[credential.kind].message, marks, seen)
+    as_user = with_import_spec(probe, login, probe["spec"]["import"])
+    state = confirm_resource_exists(as_user, PROBED[credential.kind].message, marks, seen)
     live_probe = state.child
 
     if live_probe is not None and not state.ready and login_is_unusable(live_probe):
-        return replace(state, writes=switch_login(credential, plane.managed_cred_ref))
+        return replace(state, writes=switch_credentials_ref(credential, plane.managed_cred_ref))
     if live_probe is not None and korc.read_probe(live_probe) is korc.ImportResult.ABSENT:
         # The 404 means either a deleted project or a broken gateway. If the admin can reach Keystone, the project is
         # gone, so delete the credential as the admin.
         if proved.ready:
-            return replace(state, writes=switch_login(credential, plane.managed_cred_ref))
+            return replace(state, writes=switch_credentials_ref(credential, plane.managed_cred_ref))
         state = replace(state, writes=(*state.writes, *proved.writes))
     return _with_start_recorded(state, credential, seen.of(probe))
 
@@ -171,10 +171,10 @@ def recorded_start(credential: Child) -> datetime | None:
 
     Until then the first probe still exists, and its creation time is the start.
     """
-    return parsed(credential.metadata.annotations.get(_SINCE, ""))
+    return parse_rfc3339(credential.metadata.annotations.get(_SINCE, ""))
 
 
-def searching_on(assignment: Child, project_id: str) -> tuple[Write, ...]:
+def set_revocation_project(assignment: Child, project_id: str) -> tuple[Write, ...]:
     """Returns the write after which the assignment's revocation searches on this project, and revokes what it finds."""
     if assignment.metadata.annotations.get(ON_PROJECT) == project_id:
         return ()
@@ -194,7 +194,7 @@ def projects_of_other_orders(marks: OwnershipMarks, seen: Observed) -> list[Body
 def _tracking_probe_manifest(child: Child, marks: OwnershipMarks, seen: Observed) -> dict[str, Any]:
     """Returns the manifest of the probe that records how to find the child's resource. The caller adds a login."""
     revocable = PROBED[child.kind]
-    probe = helper(revocable.probe_kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
+    probe = temporary_child(revocable.probe_kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
 
     declared = korc.declared_resource(child)
     filter_ = {field: declared[field] for field in _FILTERED_BY if field in declared}
@@ -214,7 +214,7 @@ def _tracking_probe_manifest(child: Child, marks: OwnershipMarks, seen: Observed
     # Reuse the ID in an existing probe, because K-ORC clears the child's status after a failed reconciliation. If no ID
     # is known, the probe finds nothing and only tracks the revocation.
     id_ = imported_id(live) or child.status.resource.get(revocable.id_field) or korc.NO_ID
-    return importing(probe, {}, {"id": id_})
+    return with_import_spec(probe, {}, {"id": id_})
 
 
 def probes_of(child: Child) -> set[str]:
@@ -263,15 +263,15 @@ class Revocation:
     @property
     def joined(self) -> list[Body]:
         """Returns the role, user, group and project that the filter refers to. They may be other orders' children."""
-        return joined_by(self.filter, self.probe.metadata.namespace)
+        return referenced_objects(self.filter, self.probe.metadata.namespace)
 
     def child(self, suffix: str = "") -> dict[str, Any]:
         """Returns a manifest without a spec for the revoked child, or for its helper with this suffix."""
         kind = PROBED[self.kind].probe_kind if suffix == PROBE else self.kind
-        return helper(kind, self.name + suffix, self.probe.metadata.namespace, self.marks)
+        return temporary_child(kind, self.name + suffix, self.probe.metadata.namespace, self.marks)
 
 
-def joined_by(names: Body, namespace: str) -> list[Body]:
+def referenced_objects(names: Body, namespace: str) -> list[Body]:
     """Returns the role, the user or group, and the project that the fields of a role assignment name, in this order."""
     kinds = {"roleRef": KORC_ROLE, "userRef": KORC_USER, "groupRef": KORC_KEYSTONE_GROUP, "projectRef": KORC_PROJECT}
     return [reference(kind, namespace, names[field]) for field, kind in kinds.items() if field in names]

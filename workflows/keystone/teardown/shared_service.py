@@ -24,22 +24,28 @@ from workflows.reconcile.ownership import OwnershipMarks
 _MESSAGE = "the service may have endpoints that others have added, so it cannot be deleted until Keystone responds"
 
 
-def is_probed(service: Child) -> bool:
+def needs_endpoint_probe(service: Child) -> bool:
     """True if a probe for foreign endpoints must precede the deletion of this Service."""
-    if service.deleting or adoption.is_kept(service):
+    if service.deleting or adoption.keeps_resource_on_delete(service):
         return False
     if service.metadata.annotations.get(adoption.ADOPTS) == "true":
         # With `adopt`, the order owns all endpoints of the service, so they may be deleted with it.
         return False
     # Skip a service that never had its real name, because nobody else can have found it to add endpoints.
-    return bool(service.status.id) and not adoption.is_interim(service) and not adoption.never_named(service)
+    return (
+        bool(service.status.id)
+        and not adoption.declares_temporary_name(service)
+        and not adoption.never_had_real_name(service)
+    )
 
 
 def probes_of(service: Child) -> set[str]:
     return {service.metadata.name + lookup.BY_FILTER, service.metadata.name + lookup.PROOF_AFTER}
 
 
-def decide_unshared(service: Child, marks: OwnershipMarks, plane: ControlPlane | None, seen: Observed) -> ChildState:
+def decide_service_deletion(
+    service: Child, marks: OwnershipMarks, plane: ControlPlane | None, seen: Observed
+) -> ChildState:
     """Returns READY if the Service may be deleted, because Keystone has shown that it has no endpoint left.
 
     If it has one that others have added, or that cannot be checked, the state's write detaches the Service instead.
@@ -48,8 +54,8 @@ def decide_unshared(service: Child, marks: OwnershipMarks, plane: ControlPlane |
         return _detach_and_delete(service)
     name = service.metadata.name
     login = plane.managed_cred_ref
-    probe = lookup.helper(KORC_ENDPOINT, name + lookup.BY_FILTER, plane.namespace, marks)
-    probe = lookup.importing(probe, login, {"filter": {"serviceRef": name}})
+    probe = lookup.temporary_child(KORC_ENDPOINT, name + lookup.BY_FILTER, plane.namespace, marks)
+    probe = lookup.with_import_spec(probe, login, {"filter": {"serviceRef": name}})
     live = seen.of(probe)
     for child in seen.children.values():
         if (child.spec.get("resource") or {}).get("serviceRef") == name:
@@ -57,7 +63,7 @@ def decide_unshared(service: Child, marks: OwnershipMarks, plane: ControlPlane |
             # mistake the endpoint for someone else's.
             outdated = (write(WriteOperation.DELETE, probe),) if live is not None and not live.deleting else ()
             return LookupPending(f"Endpoint {child.metadata.name} must be deleted first", outdated).state()
-    if not korc.available(service) and korc.idle(service):
+    if not korc.available(service) and korc.is_idle(service):
         return _detach_service(service, "K-ORC cannot search for its endpoints")
 
     proof = lookup.proof_for(name + lookup.PROOF_AFTER, KORC_SERVICE, marks, plane, login)

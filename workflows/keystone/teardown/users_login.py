@@ -22,7 +22,7 @@ from workflows.api.kinds import (
     SECRET,
 )
 from workflows.keystone import korc
-from workflows.keystone.child import switch_login
+from workflows.keystone.child import switch_credentials_ref
 from workflows.keystone.lookup import (
     PROBE,
 )
@@ -38,25 +38,27 @@ _RETURNED = "c5c3.io/returned-to-login"
 """Annotation of a credential: the version of the user's login that was tried after the admin's refusal."""
 
 
-def login_to_delete(credential: Child, marks: OwnershipMarks, plane: ControlPlane, seen: Observed) -> tuple[Write, ...]:
+def choose_deletion_credential(
+    credential: Child, marks: OwnershipMarks, plane: ControlPlane, seen: Observed
+) -> tuple[Write, ...]:
     """Gives a credential that is being deleted the login that can finish the deletion."""
     users_login = {"secretName": marks.prefix + LOGIN, "cloudName": plane.cloud_name}
-    if korc.has_users_login(credential):
+    if korc.authenticates_as_user(credential):
         login = users_login if _user_can_delete(credential) else plane.managed_cred_ref
-        return switch_login(credential, login)
+        return switch_credentials_ref(credential, login)
 
     version = _version_of_users_login(credential, marks, seen)
     is_untried = version is not None and credential.metadata.annotations.get(_RETURNED) != version
-    if admin_refused(credential) and is_untried:
+    if was_admin_denied(credential) and is_untried:
         # Try each version of the user's password only once, because failed authentication attempts can lock the user
         # out.
         change = {"metadata": {"annotations": {_RETURNED: version}}, "spec": {"cloudCredentialsRef": users_login}}
         return (patch(reference_to(credential), change),)
-    return switch_login(credential, plane.managed_cred_ref)
+    return switch_credentials_ref(credential, plane.managed_cred_ref)
 
 
 def _user_can_delete(credential: Child) -> bool:
-    if korc.is_reported(credential) and login_is_unusable(credential):
+    if korc.has_current_status(credential) and login_is_unusable(credential):
         return False
     # If the credential has no ID, authenticating as the user has never worked. Try it only after Keystone has denied
     # the admin's request.
@@ -71,11 +73,11 @@ def _version_of_users_login(credential: Child, marks: OwnershipMarks, seen: Obse
     return secret.metadata.resource_version
 
 
-def admin_refused(child: Child) -> bool:
+def was_admin_denied(child: Child) -> bool:
     """True if Keystone has refused the admin's deletion of this credential."""
-    if child.kind != KORC_APPLICATION_CREDENTIAL or korc.has_users_login(child):
+    if child.kind != KORC_APPLICATION_CREDENTIAL or korc.authenticates_as_user(child):
         return False
-    return korc.is_reported(child) and korc.http_status(korc.latest_message(child)) == 403
+    return korc.has_current_status(child) and korc.http_status(korc.latest_message(child)) == 403
 
 
 def login_is_unusable(child: Child) -> bool:
@@ -85,10 +87,10 @@ def login_is_unusable(child: Child) -> bool:
     those for the new password, and K-ORC's next attempt succeeds.
     """
     message = korc.latest_message(child)
-    return korc.login_refused(child) or korc.http_status(message) == 403 or f"-{LOGIN}" in message
+    return korc.is_authentication_rejected(child) or korc.http_status(message) == 403 or f"-{LOGIN}" in message
 
 
-def login_needs(child: Child) -> bool:
+def is_needed_to_authenticate(child: Child) -> bool:
     """True if the user's login depends on this child, which therefore stays until the credentials are gone."""
     name = child.metadata.name
     if name.endswith(LOGIN):
@@ -97,7 +99,7 @@ def login_needs(child: Child) -> bool:
     return child.kind in kinds and not name.endswith(PROBE)
 
 
-def release_login(child: Child, now: datetime) -> tuple[Write, ...]:
+def request_secret_release(child: Child, now: datetime) -> tuple[Write, ...]:
     """Wakes K-ORC once a minute by an annotation, while its finalizer holds the deleted Secret of a user's login.
 
     K-ORC checks whether the Secret is still in use when an object that uses it is deleted. It does not when that object

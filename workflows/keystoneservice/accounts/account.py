@@ -14,9 +14,9 @@ from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_USER, SECRET
 from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import RemovalDecision
-from workflows.children.state import ChildState, Phase, applies, blocking, writes_of
+from workflows.children.state import ChildState, Phase, has_apply_write, worst_unready_state, writes_of
 from workflows.keystone import korc, recreate
-from workflows.keystone.child import blocked, decide_import, reasons_by_phase
+from workflows.keystone.child import blocked_decision, decide_import, reasons_by_phase
 from workflows.keystone.provision import adoption, probing, provisioning
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice import identity, manifests, reasons, unsupported
@@ -71,7 +71,7 @@ def names_admin(order: ServiceOrder, account: Account) -> bool:
     return same_user and keystone_name_key(account.effective_domain(plane)) == keystone_name_key(plane.admin_domain)
 
 
-def admin_refusal(order: ServiceOrder, account: Account, *, may_own: bool) -> Decision:
+def reject_admin_account(order: ServiceOrder, account: Account, *, may_own: bool) -> Decision:
     """Refuses an account that names the plane's admin.
 
     may_own  True if the order has a managed User, or if it is unknown whether it has. The message then warns that
@@ -174,7 +174,7 @@ def _decide_children(
     if project_is_ours and passwords.needs_secret(user, live_user, applied):
         secret = passwords.decide_secret(order.children, password.generation, live_user, seen, adopt=account.adopt)
 
-    if applies(user) and not (project_is_ours and secret.ready):
+    if has_apply_write(user) and not (project_is_ours and secret.ready):
         # Do not write the User yet, because it refers to both the Project and the password Secret.
         user = replace(user, writes=())
     user = _delay_creation_until_ready(project, user, manifests.user_reference(order), seen)
@@ -204,7 +204,7 @@ def _delay_creation_until_ready(
     K-ORC would wait by itself, but could then create the resource just as a removal detaches the child as never
     created.
     """
-    if dependency.ready or seen.of(manifest) is not None or not applies(state):
+    if dependency.ready or seen.of(manifest) is not None or not has_apply_write(state):
         return state
     message = f"{mention(manifest)} cannot be created yet: {dependency.message}"
     return replace(state, writes=(), message=message, child=dependency.child)
@@ -230,10 +230,10 @@ def _decide_project(order: ServiceOrder, account: Account, manifest: Body, seen:
                 "Existing projects are never adopted. To use this project, create a new order with project.create set"
                 " to false."
             ),
-            recreate=recreate.account(order.spec, project_is_gone=True) if order.spec else "",
+            recreate=recreate.account_instructions(order.spec, project_is_gone=True) if order.spec else "",
         ),
     )
-    return provisioning.decide_probed(order.ref, probed, seen)
+    return provisioning.decide_managed_resource(order.ref, probed, seen)
 
 
 def _collision_remedy(user_name: str) -> str:
@@ -269,7 +269,7 @@ def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword
             named=f"user {name!r}",
             where=f"domain {domain!r}",
             remedy=_collision_remedy(name),
-            recreate=recreate.account(order.spec, project_is_gone=False) if order.spec else "",
+            recreate=recreate.account_instructions(order.spec, project_is_gone=False) if order.spec else "",
         ),
         adopt=account.adopt,
         same=is_same_user,
@@ -277,7 +277,7 @@ def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword
         # Fail on a conflict, so that the write cannot overwrite a rotation request that arrived after the read.
         exact=True,
     )
-    return provisioning.decide_probed(order.ref, probed, seen)
+    return provisioning.decide_managed_resource(order.ref, probed, seen)
 
 
 def _domain_name(order: ServiceOrder, handle: str, seen: Observed) -> str:
@@ -297,12 +297,12 @@ def _collect_writes(
     writes: tuple[Write, ...] = ()
     if not states.applied.ready:
         # The password is changing. Stop K-ORC from using the old one, because failed attempts could lock the user out.
-        writes += login.withdraw(children, seen)
+        writes += login.withdraw_user_password(children, seen)
     writes += writes_of([states.domain, states.secret, states.project, states.user, *states.roles])
     writes += sweep.writes
     if password.preflight:
         writes += password.preflight.writes
-    delivered = delivery.consumer(order.ref)
+    delivered = delivery.consumer_secret_reference(order.ref)
     return writes + passwords.tidy_secrets(children, password.generation, states.user, states.applied, delivered, seen)
 
 
@@ -314,14 +314,14 @@ def _report_first_blocker(
     blocker = _first_blocker(chain)
     waited_on = [states.project, states.user]
     if blocker is None:
-        blocker = blocking(states.roles)
+        blocker = worst_unready_state(states.roles)
         waited_on = [role for role in states.roles if not role.ready]
     if blocker is None:
         return None
     if blocker.phase is Phase.PROBING:
         waited_on = [blocker]
     remark = _DELAYED if password.delayed else ""
-    return blocked(reasons.ACCOUNT_READY, order.plane, blocker, _REASONS, waited_on, remark)
+    return blocked_decision(reasons.ACCOUNT_READY, order.plane, blocker, _REASONS, waited_on, remark)
 
 
 def _first_blocker(chain: list[ChildState]) -> ChildState | None:
@@ -342,7 +342,7 @@ def _with_domain_fault(chain: list[ChildState], domain: ChildState, now: datetim
     if domain.ready:
         return chain
     has_failed = domain.phase in (Phase.REFUSED, Phase.FAILED)
-    has_stalled = domain.child is not None and korc.stalled(domain.child, now)
+    has_stalled = domain.child is not None and korc.is_import_stalled(domain.child, now)
     if not (has_failed or has_stalled):
         return chain
     return [state if state.ready else replace(state, message=f"{state.message} ({domain.message})") for state in chain]
@@ -361,12 +361,12 @@ def _report_provisioned(order: ServiceOrder, account: Account, obstacle: str) ->
 
 
 def _unknown_children(order: ServiceOrder, seen: Observed) -> tuple[str, ...]:
-    return unmanaged_children.mentions(unsupported.children(order.marks, seen))
+    return unmanaged_children.mentions(unsupported.unsupported_children(order.marks, seen))
 
 
 def _generation_to_report(order: ServiceOrder, password: WantedPassword, user: ChildState, seen: Observed) -> int:
     """Returns the value for `status.account.passwordGeneration`."""
-    if password.cause is RotationCause.SCHEDULED and not applies(user):
+    if password.cause is RotationCause.SCHEDULED and not has_apply_write(user):
         # Report the current generation until the User is updated. Reporting the next one early would make the scheduled
         # rotation look finished.
         live_user = order.children.own(KORC_USER, "user", seen)

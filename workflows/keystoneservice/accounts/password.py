@@ -11,9 +11,9 @@ from dataclasses import dataclass, replace
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_USER
-from workflows.api.meta import is_true
+from workflows.api.meta import is_condition_true
 from workflows.api.orders.keystoneservice import Account, AccountStatus
-from workflows.children.state import blocking
+from workflows.children.state import worst_unready_state
 from workflows.delivery.external_secrets import preflight, ready_detail
 from workflows.keystoneservice import reasons
 from workflows.keystoneservice.accounts import rotation
@@ -73,9 +73,9 @@ def wanted_password(
     cause = rotation_cause(
         order.children,
         user,
-        delivery.consumer(order.ref),
+        delivery.consumer_secret_reference(order.ref),
         seen,
-        requested=is_requested(user),
+        requested=is_rotation_requested(user),
         scheduled=rotation.is_due(order, account, status, user, seen.now),
     )
     # An empty annotation is a request for a rotation, so keep it empty until the rotation actually starts.
@@ -86,7 +86,7 @@ def wanted_password(
 
     # A new password invalidates the old one immediately, so delay the rotation while anything would block its delivery.
     delayed = replace(current, delayed=True)
-    if sweeping or blocking(decide_roles(order, account, seen)):
+    if sweeping or worst_unready_state(decide_roles(order, account, seen)):
         # AccountReady is False in these cases, so the workflow would skip the delivery of a new password.
         return delayed
     successor = WantedPassword(generation=generation + 1, annotation=str(generation + 1), cause=cause)
@@ -106,7 +106,7 @@ def wanted_password(
     return successor
 
 
-def is_requested(user: Child) -> bool:
+def is_rotation_requested(user: Child) -> bool:
     """True if a person or `rotate` has asked for a new password, by emptying the annotation `passwords.GENERATION`."""
     return user.metadata.annotations.get(passwords.GENERATION) == ""
 
@@ -115,8 +115,8 @@ def preflight_objects(order: ServiceOrder, generation: int) -> tuple[Body, ...]:
     """Returns the objects that the step has to read before it replaces this generation's password."""
     return (
         delivery.password_secret(order, generation),
-        *delivery.transfers(order.ref),
-        delivery.consumer(order.ref),
+        *delivery.sync_object_references(order.ref),
+        delivery.consumer_secret_reference(order.ref),
         delivery.source_secret(order),
     )
 
@@ -124,7 +124,7 @@ def preflight_objects(order: ServiceOrder, generation: int) -> tuple[Body, ...]:
 def fetch_has_failed(order: ServiceOrder, seen: Observed) -> bool:
     """True if the ExternalSecret was read and is not Ready."""
     external = seen.of(delivery.external_reference(order.ref))
-    return external is not None and not is_true(external.status.conditions, "Ready")
+    return external is not None and not is_condition_true(external.status.conditions, "Ready")
 
 
 def _is_current_password_usable(order: ServiceOrder, user: Child, seen: Observed) -> bool:
@@ -132,7 +132,7 @@ def _is_current_password_usable(order: ServiceOrder, user: Child, seen: Observed
     current = seen.of(delivery.password_secret(order, passwords.generation_of(user)))
     if current is None or passwords.has_expired(user, seen.now):
         return False
-    return not passwords.is_unusable(order.children, user, delivery.consumer(order.ref), seen)
+    return not passwords.is_unusable(order.children, user, delivery.consumer_secret_reference(order.ref), seen)
 
 
 def _decide_preflight(order: ServiceOrder, user: Child, seen: Observed) -> Decision | None:
@@ -151,12 +151,12 @@ def _decide_preflight(order: ServiceOrder, user: Child, seen: Observed) -> Decis
     if external is None or not order.marks.own(external.metadata):
         # Skip the preflight, because the order has no ExternalSecret to test.
         return None
-    delivered = seen.of(delivery.consumer(order.ref))
+    delivered = seen.of(delivery.consumer_secret_reference(order.ref))
     if delivered is None or delivered.data.get("password") != current.data.get("password"):
         # Skip the preflight: clients do not have the current password, so a rotation cannot break them.
         return None
 
-    check = preflight(fetch, external, passwords.subject_of(user), seen.now)
+    check = preflight(fetch, external, passwords.password_identifier(user), seen.now)
     if check.age is None:
         # No test sync has been requested for this password yet, so request one.
         return _wait_for_sync(fetch, _NOT_FETCHED, check.request)

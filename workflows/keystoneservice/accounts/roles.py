@@ -13,7 +13,7 @@ from workflows.keystone.teardown.revocation import revocations
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.identity import resource_of
 from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.keystoneservice.unsupported import could_make
+from workflows.keystoneservice.unsupported import is_supported_child
 from workflows.reconcile.decision import WriteOperation, write
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Body, ObjectKey, Observed
@@ -61,7 +61,7 @@ def _wait_for_other_spelling(role: str, assignment: Body, marks: OwnershipMarks,
     for other in seen.of_kind(KORC_ROLE_ASSIGNMENT):
         if other.metadata.name == assignment["metadata"]["name"] or not marks.own(other.metadata):
             continue
-        if not could_make(other, marks.prefix):
+        if not is_supported_child(other, marks.prefix):
             # Ignore an assignment for another scope, user or group. It is kept, so it cannot revoke this role.
             continue
         spelling = _role_of(other, namespace, seen)

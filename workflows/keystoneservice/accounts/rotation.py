@@ -23,7 +23,7 @@ from workflows.logins import schedule
 from workflows.logins.condition import ConditionReasons
 from workflows.logins.generations import CredentialTerms
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.times import parsed, share
+from workflows.reconcile.times import jitter_fraction, parse_rfc3339
 
 REPORTING = ConditionReasons(
     reasons.ACCOUNT_READY,
@@ -45,7 +45,7 @@ def scheduled_from(order: ServiceOrder, account: Account, status: AccountStatus,
         # The schedule is already running, so keep its start time.
         return status.scheduled_from
     # Start each order at a different point in the interval, so that accounts do not all rotate at once.
-    return now - interval * share(order.uid)
+    return now - interval * jitter_fraction(order.uid)
 
 
 def next_rotation(account: Account, status: AccountStatus, user: Child) -> datetime | None:
@@ -71,7 +71,7 @@ def is_due(order: ServiceOrder, account: Account, status: AccountStatus, user: C
     return schedule.is_due(order.children, user, at, status.password_generation, now)
 
 
-def series(order: ServiceOrder, account: Account, status: AccountStatus) -> CredentialTerms:
+def credential_terms(order: ServiceOrder, account: Account, status: AccountStatus) -> CredentialTerms:
     """Describes the application credentials that the account is to have."""
     # Keystone fixes a credential's roles at creation. Include them in `scope`, so that changing the roles replaces the
     # credential.
@@ -84,7 +84,7 @@ def series(order: ServiceOrder, account: Account, status: AccountStatus) -> Cred
         holder=f"user {account.effective_user(order.ref.name)!r} on project {account.project.name!r}",
         user_ref=order.children.name("user"),
         scope=(status.user_id, status.project_id, *roles),
-        delivered=delivery.consumer(order.ref),
+        delivered=delivery.consumer_secret_reference(order.ref),
         schedule=account.schedule,
         paused=order.paused,
     )
@@ -100,10 +100,10 @@ def lifetime(spec: Spec, status: Mapping[str, Any]) -> Lifetime | None:
     if credential is not None and (credential.id or credential.delivered_expires_at):
         declared = spec.get("account") or {}
         return credential.lifetime(Schedule.model_validate(declared.get("rotation") or {}))
-    return password_lifetime(parsed(account.password_expires_at or ""), account.next_password_rotation)
+    return password_lifetime(parse_rfc3339(account.password_expires_at or ""), account.next_password_rotation)
 
 
-def announced(_spec: Spec, status: Mapping[str, Any]) -> NextRotation:
+def next_rotation_from_status(_spec: Spec, status: Mapping[str, Any]) -> NextRotation:
     """Returns the times in the status at which the password and the application credential are rotated next."""
     account = status.get("account") or {}
     credential = account.get("applicationCredential") or {}

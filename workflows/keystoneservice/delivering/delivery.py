@@ -58,7 +58,7 @@ def consumer_name(order: OrderRef) -> str:
     return delivered_name(order)
 
 
-def consumer(order: OrderRef) -> Body:
+def consumer_secret_reference(order: OrderRef) -> Body:
     """Returns kind, namespace and name of the consumer Secret."""
     return delivered_reference(order)
 
@@ -71,7 +71,7 @@ def external_reference(order: OrderRef) -> Body:
     return reference(EXTERNAL_SECRET, order.namespace, consumer_name(order))
 
 
-def transfers(order: OrderRef) -> tuple[Body, Body]:
+def sync_object_references(order: OrderRef) -> tuple[Body, Body]:
     """Identifies the PushSecret and the ExternalSecret. They are read by name, because CobaltCore's have no labels."""
     return push_reference(order), external_reference(order)
 
@@ -92,7 +92,9 @@ def delivered_keys(keys: Collection[str]) -> list[str]:
     return login_keys + sorted(filter(formats.is_format_key, keys))
 
 
-def login(order: ServiceOrder, account: Account, cloud: Cloud, secret: str, credential_id: str = "") -> dict[str, str]:
+def source_secret_values(
+    order: ServiceOrder, account: Account, cloud: Cloud, secret: str, credential_id: str = ""
+) -> dict[str, str]:
     """Returns the values of the source Secret.
 
     secret  the password, or the secret of the application credential with `credential_id`
@@ -138,12 +140,12 @@ def external_secret(order: ServiceOrder, content: str, synced: str, keys: Sequen
     return {"kind": EXTERNAL_SECRET, "metadata": meta, "spec": spec}
 
 
-def fetched_secret(order: ServiceOrder, seen: Observed) -> Body:
+def predict_consumer_secret(order: ServiceOrder, seen: Observed) -> Body:
     """Predicts the metadata that External Secrets writes to the consumer Secret, for a dry run.
 
     If that Secret exists, the result is a merge patch, in which None removes a key.
     """
-    secret = consumer(order.ref)
+    secret = consumer_secret_reference(order.ref)
     own_labels = {**labels(order.ref), "reconcile.external-secrets.io/managed": "true"}
     secret = order.secret_metadata.onto({**secret, "metadata": {**secret["metadata"], "labels": own_labels}})
     meta = secret["metadata"]

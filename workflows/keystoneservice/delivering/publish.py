@@ -12,16 +12,16 @@ from datetime import datetime, timedelta
 
 from workflows.api.child import Child
 from workflows.api.kinds import SECRET
-from workflows.api.meta import Model, find, is_true
-from workflows.children.state import Phase, as_declared, foreign_or_deleting
+from workflows.api.meta import Model, find_condition, is_condition_true
+from workflows.children.state import Phase, foreign_or_deleting, matches_manifest
 from workflows.delivery.external_secrets import ready_detail, source_deleted
-from workflows.delivery.secret import POLICY_ADVICE, describe_foreign, is_another_orders
+from workflows.delivery.secret import POLICY_ADVICE, belongs_to_other_order, describe_foreign
 from workflows.keystoneservice import legacy, reasons
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import formats
 from workflows.reconcile.decision import Decision, Write, WriteOperation, annotate, write
-from workflows.reconcile.inherited import InheritedMetadata, is_own_key, outdated
+from workflows.reconcile.inherited import InheritedMetadata, has_obsolete_metadata, is_own_key
 from workflows.reconcile.observed import Body, Observed, mention, reference_to
 from workflows.reconcile.ownership import describe_foreign_child, includes
 from workflows.reconcile.verdict import Verdict, not_ready
@@ -103,7 +103,7 @@ def _check_push(order: ServiceOrder, content: LoginContent, seen: Observed) -> D
 def _has_pushed(pushed: Child, external: Child | None, digest: str) -> bool:
     """True if OpenBao has the content with this digest."""
     version = pushed.status.synced_resource_version
-    if not version or not is_true(pushed.status.conditions, "Ready"):
+    if not version or not is_condition_true(pushed.status.conditions, "Ready"):
         return False
     # The PushSecret's `Ready` may refer to an earlier push. For new content, require a different push than the one that
     # the ExternalSecret last fetched.
@@ -119,9 +119,9 @@ def _check_foreign_secret(order: ServiceOrder, seen: Observed) -> Decision | Non
     """
     if not is_consumer_foreign(order, seen):
         return None
-    consumer = seen.of(delivery.consumer(order.ref))
+    consumer = seen.of(delivery.consumer_secret_reference(order.ref))
     assert consumer is not None
-    if is_another_orders(order.ref, consumer.metadata):
+    if belongs_to_other_order(order.ref, consumer.metadata):
         return _report_error(describe_foreign(order.ref, consumer.metadata))
     return _report_error(describe_foreign_child(SECRET, order.ref.namespace, delivery.consumer_name(order.ref)))
 
@@ -130,7 +130,7 @@ def is_consumer_foreign(order: ServiceOrder, seen: Observed) -> bool:
     """True if a foreign Secret has the consumer Secret's name, and no ExternalSecret exists that would adopt it."""
     if seen.of(delivery.external_reference(order.ref)) is not None:
         return False
-    consumer = seen.of(delivery.consumer(order.ref))
+    consumer = seen.of(delivery.consumer_secret_reference(order.ref))
     return consumer is not None and not _was_fetched_for(order, consumer)
 
 
@@ -151,11 +151,11 @@ def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Observed) -> 
     keys = delivery.delivered_keys(content.source)
     fetch = delivery.external_secret(order, content.digest, pushed.status.synced_resource_version, keys)
     external = seen.of(fetch)
-    consumer = seen.of(delivery.consumer(order.ref))
+    consumer = seen.of(delivery.consumer_secret_reference(order.ref))
     stale_keys = _stale_keys(consumer, content)
 
     # Copy the order's labels and annotations, unless that alone would trigger a fetch after an upgrade.
-    needs_no_fetch = not stale_keys and external is not None and not outdated(external.metadata, fetch)
+    needs_no_fetch = not stale_keys and external is not None and not has_obsolete_metadata(external.metadata, fetch)
     if not (needs_no_fetch and legacy.is_metadata_deferred(order, seen)):
         fetch = order.secret_metadata.onto(fetch)
     if (decision := _write_if_different(order, fetch, seen)) is not None:
@@ -165,14 +165,14 @@ def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Observed) -> 
 
     state = _describe_stale(consumer, stale_keys)
     wait = f"Waiting for the next sync of {mention(fetch)}{ready_detail(external)}"
-    message = f"{mention(delivery.consumer(order.ref))} {state}. {wait}"
+    message = f"{mention(delivery.consumer_secret_reference(order.ref))} {state}. {wait}"
     return _report_waiting(message, *_push_again(pushed, external, consumer, seen.now))
 
 
 def reports_failed_fetch(order: ServiceOrder, seen: Observed) -> bool:
     """True if External Secrets has tried to sync the consumer Secret, and has reported an error."""
     external = seen.of(delivery.external_reference(order.ref))
-    ready = find(external.status.conditions, "Ready") if external else None
+    ready = find_condition(external.status.conditions, "Ready") if external else None
     return ready is not None and ready.status == "False"
 
 
@@ -214,7 +214,7 @@ def _push_again(pushed: Child, external: Child | None, consumer: Child | None, n
 
 def _check_explicit_metadata(order: ServiceOrder, seen: Observed) -> Decision | None:
     """Waits until External Secrets has copied the labels and annotations of `spec.secret` to the consumer Secret."""
-    secret = delivery.consumer(order.ref)
+    secret = delivery.consumer_secret_reference(order.ref)
     consumer = seen.of(secret)
     assert consumer is not None
     meta = consumer.metadata
@@ -284,14 +284,14 @@ def _write_if_different(
 
 def _is_up_to_date(order: ServiceOrder, live: Child, wanted: Body) -> bool:
     """True if the object's spec and metadata need no write."""
-    if outdated(live.metadata, wanted):
+    if has_obsolete_metadata(live.metadata, wanted):
         # The object still has a label or annotation that was removed from the order.
         return False
     if order.marks.controls(live.metadata):
         # The owner reference proves that the object is the order's, so it needs no labels. CobaltCore sets none, and
         # adding them after a takeover would make External Secrets push and fetch for every order.
-        return as_declared(live, _without_own_labels(wanted))
-    return as_declared(live, wanted)
+        return matches_manifest(live, _without_own_labels(wanted))
+    return matches_manifest(live, wanted)
 
 
 def _needs_only_owner_references(order: ServiceOrder, live: Child, wanted: Body) -> bool:
@@ -300,7 +300,7 @@ def _needs_only_owner_references(order: ServiceOrder, live: Child, wanted: Body)
     if has_our_labels or not order.marks.controls(live.metadata):
         return False
     unlabelled = _without_own_labels(wanted)
-    return as_declared(live, {**unlabelled, "metadata": _without_field(unlabelled["metadata"], "ownerReferences")})
+    return matches_manifest(live, {**unlabelled, "metadata": _without_field(unlabelled["metadata"], "ownerReferences")})
 
 
 def _without_own_labels(wanted: Body) -> Body:

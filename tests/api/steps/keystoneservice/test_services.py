@@ -263,7 +263,7 @@ async def test_a_new_order_leaves_foreign_objects_with_the_names_of_its_children
     ref = await registered.order()
     order = manifests.ServiceOrder(ref=ref, uid="", plane=(await registered.world.inputs(ref)).plane)
     catalog = Catalog.model_validate(CATALOG)
-    endpoint = manifests.entry(order, catalog).endpoint(catalog.endpoints[0])
+    endpoint = manifests.catalog_manifests(order, catalog).endpoint(catalog.endpoints[0])
     foreign = {"CatalogReady": endpoint, "AccountReady": manifests.role_import(order, "reader")}
     for child in foreign.values():
         meta = {"name": child["metadata"]["name"], "namespace": child["metadata"]["namespace"]}

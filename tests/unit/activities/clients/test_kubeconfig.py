@@ -125,7 +125,7 @@ async def test_a_key_with_a_passphrase_is_refused_without_a_prompt(server: Scrip
 
 
 async def test_the_server_is_verified_as_by_kubectl(server: ScriptedOpenBao, tmp_path: Path) -> None:
-    context = kubeconfig.registered("edge", json.dumps(config(server)).encode()).tls
+    context = kubeconfig.target_transport("edge", json.dumps(config(server)).encode()).tls
     assert context is not None
     assert not context.verify_flags & ssl.VERIFY_X509_STRICT
     other = {"certificate-authority-data": encoded(authority(tmp_path, "other").certificate.read_bytes())}
@@ -151,7 +151,7 @@ async def test_pods_token_file_is_reread_and_the_old_token_is_kept_if_the_file_i
     (tmp_path / "ca.crt").write_bytes(server.pair["ca.crt"])
     for replaced, sent in (("second\n", "second"), ("", "first")):
         (tmp_path / "token").write_text("first")
-        pod = kubeconfig.of_pod()
+        pod = kubeconfig.in_cluster_transport()
         assert pod.tls is not None
         pod.tls.load_cert_chain(server.client.certificate, server.client.key)
         (tmp_path / "token").write_text(replaced)

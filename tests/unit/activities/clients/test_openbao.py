@@ -23,7 +23,7 @@ from opentelemetry import trace
 from prometheus_client.parser import text_string_to_metric_families
 
 from activities.clients.errors import OpenBaoError, UsersNotRevoked
-from activities.clients.openbao.connection import _describe_cause, tls
+from activities.clients.openbao.connection import _describe_cause, build_tls_context
 from activities.clients.openbao.sessions import OpenBao
 from deploy.local.authority import authority
 from deploy.openbao.bootstrap import Connection
@@ -538,7 +538,7 @@ def test_private_key_exists_only_in_an_unnamed_file_while_it_is_loaded(
 
     monkeypatch.setattr(ssl.SSLContext, "load_cert_chain", watched)
     before = set(os.listdir("/proc/self/fd"))
-    context = tls(server.pair)
+    context = build_tls_context(server.pair)
     assert context.minimum_version >= ssl.TLSVersion.TLSv1_2
     ((link, names, owner),) = seen
     assert link.startswith("/memfd:")
@@ -547,7 +547,7 @@ def test_private_key_exists_only_in_an_unnamed_file_while_it_is_loaded(
     assert link not in [os.path.realpath(each) for each in Path("/proc/self/fd").iterdir()], "it is closed"
     assert set(os.listdir("/proc/self/fd")) <= before
     with pytest.raises(OpenBaoError):
-        tls({**server.pair, "tls.key": b"rubbish"})
+        build_tls_context({**server.pair, "tls.key": b"rubbish"})
     assert link not in [os.path.realpath(each) for each in Path("/proc/self/fd").iterdir()], "it is closed"
     assert set(os.listdir("/proc/self/fd")) <= before
 

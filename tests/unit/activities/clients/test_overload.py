@@ -12,7 +12,7 @@ from aiohttp import web
 from temporalio.exceptions import ApplicationError
 
 from activities.clients.errors import ClusterError, Overloaded
-from activities.step.errors import at_boundary
+from activities.step.errors import as_application_errors
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import refusal, saying, serving, silent
 from tests.support.watcher.objects import order
@@ -38,7 +38,7 @@ async def test_no_request_is_sent_until_retry_after_has_passed(source: str) -> N
             await (anext(watch) if source in ("watch", "event") else cluster.list(KEYSTONE_PROJECT))
         with pytest.raises(Overloaded):
             await anext(cluster.watch(SECRET, "a", "1", seconds=9))
-        with pytest.raises(ApplicationError) as failed, at_boundary():
+        with pytest.raises(ApplicationError) as failed, as_application_errors():
             await cluster.patch(SECRET, "a", "b", {"data": {}})
         assert not failed.value.non_retryable
         assert (failed.value.next_retry_delay or timedelta()) > timedelta(seconds=100)

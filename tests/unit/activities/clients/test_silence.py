@@ -14,7 +14,7 @@ from temporalio.exceptions import ApplicationError
 from activities.clients.errors import ClusterError
 from activities.clients.kube import connection
 from activities.clients.kube.clusters import connect_management
-from activities.step.errors import at_boundary
+from activities.step.errors import as_application_errors
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import client, mute
 from workflows.api.kinds import KEYSTONE_PROJECT
@@ -105,7 +105,7 @@ async def test_activity_is_not_retried_once_the_cluster_has_long_been_unresponsi
         cluster = client(url, "edge-1")
 
         async def retried() -> bool:
-            with pytest.raises(ApplicationError) as failed, at_boundary():
+            with pytest.raises(ApplicationError) as failed, as_application_errors():
                 await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
             return not failed.value.non_retryable
 

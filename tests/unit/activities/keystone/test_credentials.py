@@ -219,7 +219,7 @@ async def test_missing_store_has_time_to_return_before_a_backup_is_given_up() ->
     for is_overdue in (False, True):
         async with await ctx.projection() as projection:
             await projection.get(PUSH)
-            await stores.find_stranded(ctx, projection)
+            await stores.mark_stranded_push_secrets(ctx, projection)
             assert bool(projection.seen.stranded) is is_overdue
         await asyncio.sleep(60)
 
@@ -275,14 +275,14 @@ async def test_claimant_of_a_user_is_found_in_the_accounts_own_domain() -> None:
     ctx = context(account={"domainName": "services"})
     name = removal.claim_name(PLANE.key, "User", "services", "ann")
     await claims.claim(ctx.management, PLANE.namespace, name, "another", {"order": "another"})
-    assert (await removal._claimant(ctx, "ann")).get("order") == "another"
+    assert (await removal._claimant_labels(ctx, "ann")).get("order") == "another"
 
 
 @clock.virtual
 async def test_credential_of_a_missing_user_is_revoked_without_its_login(monkeypatch: pytest.MonkeyPatch) -> None:
     targets = AsyncMock(return_value={"user": [], "project": [Mock()], "role": []})
     monkeypatch.setattr(keystoneapplicationcredential.references, "targets", targets)
-    assert await keystoneapplicationcredential._access_for_teardown(context()) is None
+    assert await keystoneapplicationcredential._korc_login_for_teardown(context()) is None
 
 
 @clock.virtual
@@ -298,7 +298,7 @@ async def test_revocation_fills_in_the_users_login(monkeypatch: pytest.MonkeyPat
 async def test_domain_of_an_unresolved_group_is_read_to_identify_the_grant() -> None:
     group = unreported(imported(KORC_KEYSTONE_GROUP, "group", name="staff", domainRef="domain"))
     projection = AsyncMock(seen=seen(group))
-    await keystoneroleassignment._read_made_ids(context(), projection)
+    await keystoneroleassignment._read_existing_grant_ids(context(), projection)
     projection.get_missing.assert_awaited_with(reference(KORC_DOMAIN, PLANE.namespace, "domain"))
 
 
@@ -310,4 +310,4 @@ async def test_labels_alone_keep_the_interface_that_an_earlier_release_has_deliv
     delivered = {"clouds.yaml": '      password: "one"\n    endpoint_type: internal\n'}
     await put(ctx, with_values(ctx.children.child(SECRET, "source"), delivered))
     block = LoginSecretSpec.model_validate({"labels": {"team": "a"}, **more})
-    assert (await logins.consumer_of(ctx, block, "one", ctx.plane.namespace)).cloud.interface == interface
+    assert (await logins.read_client_endpoint(ctx, block, "one", ctx.plane.namespace)).cloud.interface == interface

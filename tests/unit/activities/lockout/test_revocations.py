@@ -26,7 +26,7 @@ from tests.support.tenants import prefix
 from tests.support.world import run
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE
 from workflows.children.removal import SWEPT_WITH
-from workflows.keystone.lookup import helper, importing
+from workflows.keystone.lookup import temporary_child, with_import_spec
 from workflows.keystone.teardown.revocation import PROJECT_SUBSTITUTE
 from workflows.registry import REGISTRY
 
@@ -62,10 +62,10 @@ async def test_revocation_before_a_new_grant_searches_on_its_own_import_of_the_p
     await story.world.reconcile(ref)
     # The revocation has imported the project while the project's own K-ORC object was unusable.
     marks = REGISTRY[ref.kind].marks(ref, (await story.world.live(ref))["metadata"]["uid"])
-    substitute = helper(KORC_PROJECT, f"{prefix(ref)}assignment{PROJECT_SUBSTITUTE}", story.plane, marks)
+    substitute = temporary_child(KORC_PROJECT, f"{prefix(ref)}assignment{PROJECT_SUBSTITUTE}", story.plane, marks)
     substitute["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
     project = {"id": story.keystone.id_of("Project", "one-project")}
-    await story.admin.create(KORC_PROJECT, importing(substitute, role["spec"]["cloudCredentialsRef"], project))
+    await story.admin.create(KORC_PROJECT, with_import_spec(substitute, role["spec"]["cloudCredentialsRef"], project))
     searched = set()
     for _ in range(20):
         await story.turns(1)

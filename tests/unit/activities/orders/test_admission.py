@@ -19,7 +19,7 @@ from activities.keystone import membership
 from activities.lockout.passes import LockoutPassRunner
 from activities.orders import cluster_names
 from activities.orders.activities import OrderActivities
-from activities.orders.cluster_names import AnotherName, ClusterNames, RegistrationMatch
+from activities.orders.cluster_names import ClaimOwnerUnreachable, ClusterNames, RegistrationMatch
 from activities.orders.lockouts import LockoutReader
 from activities.orders.parsing import with_lifted_pause, with_rotation
 from activities.orders.planes import plane_of_tenant
@@ -45,7 +45,7 @@ from workflows.api.kinds import (
 )
 from workflows.api.lockout import Lockout, LockoutReport
 from workflows.api.requests import ROTATE, ROTATE_NOW
-from workflows.keystone.manifests import managed
+from workflows.keystone.manifests import managed_manifest
 from workflows.keystoneproject import manifests
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.observed import ObjectKey
@@ -96,7 +96,7 @@ async def test_order_takes_over_a_claim_from_a_registered_cluster_only_if_that_h
     uid = await place(clusters, OLD)
     assert not await takes_over(clusters, OLD)
     silent = AsyncMock(side_effect=TimeoutError)
-    with mock.patch.object(clusters.targets["old"], "get", silent), pytest.raises(AnotherName):
+    with mock.patch.object(clusters.targets["old"], "get", silent), pytest.raises(ClaimOwnerUnreachable):
         await takes_over(clusters, OLD, uid)
     assert await takes_over(clusters, OLD, uid)
 
@@ -190,7 +190,7 @@ async def test_failed_release_is_not_blamed_on_a_namespace_that_exists(
 @clock.virtual
 async def test_pass_of_a_lockout_writes_only_while_its_request_stands(change: str) -> None:
     ctx = context(KEYSTONE_USER)
-    user = managed(ctx.children, KORC_USER, "user", {"name": "ann"})
+    user = managed_manifest(ctx.children, KORC_USER, "user", {"name": "ann"})
     await put(ctx, user)
     await ctx.management.patch(*ObjectKey.of(user), {"status": {"id": ID}}, sub="status")
     uid = "former"

@@ -13,7 +13,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, Registration, UnregisteredCluster
 from activities.orders.activities import OrderActivities
-from activities.orders.cluster_names import AnotherName, ClusterNames
+from activities.orders.cluster_names import ClaimOwnerUnreachable, ClusterNames
 from activities.orders.lockouts import LockoutReader
 from tests.support.fakes.apiserver import FakeApiServer
 from workflows.api.controlplane import ControlPlane
@@ -161,7 +161,7 @@ async def test_no_claim_is_taken_over_while_the_other_cluster_is_unreachable() -
     dead.down = True
     known = Known({"edge-1": dead, "restored": Held({"reporting": "u1"})})
     known.claimed(ref("edge-1"))
-    with pytest.raises(AnotherName, match="delete the Secret that registers edge-1"):
+    with pytest.raises(ClaimOwnerUnreachable, match="delete the Secret that registers edge-1"):
         await located(known, "restored")
     assert known.management.patches == []
 

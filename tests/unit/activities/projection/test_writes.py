@@ -25,7 +25,7 @@ from activities.kinds.keystoneproject import provision_project
 from activities.kinds.keystoneroleassignment import withdraw_role
 from activities.kinds.keystoneservice.account import nudge_account, provision_account, provision_account_credential
 from activities.kinds.keystoneservice.catalog import provision_catalog
-from activities.kinds.keystoneservice.context import ACCOUNT, BlockReading, ServiceContext
+from activities.kinds.keystoneservice.context import ACCOUNT, BlockReadResult, ServiceContext
 from activities.kinds.keystoneuser import deliver_password, provision_user
 from activities.kinds.rabbitmqvhost.steps import request_vhost_user
 from activities.projection import claims
@@ -187,12 +187,12 @@ async def test_order_for_an_existing_project_releases_its_claim_only_once_its_ma
 
 @clock.virtual
 async def test_service_releases_a_former_claim_only_once_the_former_user_is_gone_or_it_is_ready() -> None:
-    async def release(ctx: ServiceContext, reading: BlockReading, *, ready: bool) -> None:
+    async def release(ctx: ServiceContext, reading: BlockReadResult, *, ready: bool) -> None:
         async with await ctx.projection() as projection:
             await projection.list("openstack", (KORC_USER,))
             await ctx.release_former_claims(reading, projection, ready=ready)
 
-    ctx, unchanged = service_context(), BlockReading(ACCOUNT, starts_over=False)
+    ctx, unchanged = service_context(), BlockReadResult(ACCOUNT, starts_over=False)
     former = ctx.account.model_copy(update={"user_name": "former"})
     names = ("obsolete", service.user_claim(ctx.order, former))
     for name in names:
@@ -200,7 +200,7 @@ async def test_service_releases_a_former_claim_only_once_the_former_user_is_gone
             ctx.management, "openstack", name, ctx.inputs.ref.workflow_id, {**ctx.marks.labels, CLAIMS: "user"}
         )
     await put(ctx, service.user(ctx.order, former, 1, "1"))
-    assert not await has_written(ctx, release(ctx, BlockReading(ACCOUNT, True, frozenset(names)), ready=False))
+    assert not await has_written(ctx, release(ctx, BlockReadResult(ACCOUNT, True, frozenset(names)), ready=False))
     assert not await has_written(ctx, release(ctx, unchanged, ready=False))
     await writes_only_under_guard(ctx, lambda ctx: release(ctx, unchanged, ready=True))
 
@@ -208,8 +208,8 @@ async def test_service_releases_a_former_claim_only_once_the_former_user_is_gone
 @clock.virtual
 async def test_undeclared_domain_stays_while_the_user_refers_to_it() -> None:
     ctx = service_context()
-    domain = live(manifests.imported(ctx.children, KORC_DOMAIN, "domain", {}))
-    user = live(manifests.managed(ctx.children, KORC_USER, "user", {"domainRef": domain.metadata.name}))
+    domain = live(manifests.import_manifest(ctx.children, KORC_DOMAIN, "domain", {}))
+    user = live(manifests.managed_manifest(ctx.children, KORC_USER, "user", {"domainRef": domain.metadata.name}))
     assert ctx.decide_sweep((DOMAINS,), FormerIdentity(), seen(domain)).writes
     assert not ctx.decide_sweep((DOMAINS,), FormerIdentity(), seen(domain, user)).writes
 
@@ -227,7 +227,10 @@ async def test_removal_does_not_read_an_import_with_the_orders_own_labels() -> N
     await put(ctx, PROJECT)
     for name, labels in (("ours", MARKS.labels), ("theirs", {})):
         await put(
-            ctx, manifests.imported(CHILDREN, KORC_PROJECT, "", {}), name=name, labels={**labels, projects.IMPORTS: ID}
+            ctx,
+            manifests.import_manifest(CHILDREN, KORC_PROJECT, "", {}),
+            name=name,
+            labels={**labels, projects.IMPORTS: ID},
         )
     async with await ctx.projection() as projection:
         await projection.get(PROJECT)
@@ -240,7 +243,7 @@ async def test_references_are_filtered_on_a_server_without_field_selectors() -> 
     ctx = context()
     ann, bob = ({"spec": {"userRef": {"name": name}}} for name in ("ann", "bob"))
     ctx.home.list = AsyncMock(side_effect=[ClusterError("listing", 400, "BadRequest", ""), {"items": [ann, bob]}])
-    assert await references.referring(ctx, KEYSTONE_ROLE_ASSIGNMENT, {"userRef": "ann"}) == [ann]
+    assert await references.list_referring_orders(ctx, KEYSTONE_ROLE_ASSIGNMENT, {"userRef": "ann"}) == [ann]
 
 
 @clock.virtual
@@ -308,7 +311,7 @@ async def test_deleted_store_is_released_only_by_an_own_push_secret_and_only_if_
     await put(ctx, PUSH, labels={} if obstacle == "foreign PushSecret" else MARKS.labels)
     namespace = {"kind": NAMESPACE, "metadata": {"name": "openstack"}}
     await (put_deleting if obstacle == "deleted namespace" else put)(ctx, namespace)
-    assert await has_written(ctx, stores.release_or_wake(ctx, "openstack")) is (not obstacle)
+    assert await has_written(ctx, stores.help_store_recover(ctx, "openstack")) is (not obstacle)
 
 
 @clock.virtual
@@ -320,7 +323,7 @@ async def test_only_a_store_that_the_operator_has_created_is_woken() -> None:
 
     async def wake(ctx: StepContext) -> None:
         await asyncio.sleep(1)
-        await stores.release_or_wake(ctx, "openstack")
+        await stores.help_store_recover(ctx, "openstack")
 
     assert not await has_written(ctx, wake(ctx))
     await ctx.management.patch(
@@ -355,7 +358,7 @@ async def test_backup_is_given_up_only_if_its_store_can_never_work_again() -> No
             "deletionTimestamp": "2000-01-01T00:00:00Z",
         }
         projection.take(PUSH_SECRET, {"metadata": overdue, "spec": PUSH["spec"] | push.spec})
-        await stores.find_stranded(ctx, projection)
+        await stores.mark_stranded_push_secrets(ctx, projection)
     assert not projection.seen.stranded
     assert await stores.is_stranded(ctx.management, push, last=True)
     await ctx.management.delete(*ObjectKey.of(account), uid)
@@ -418,7 +421,9 @@ async def test_journal_and_cluster_name_are_written_only_under_the_guard() -> No
 @clock.virtual
 async def test_undo_revokes_no_role(cutoff: Any, undo: bool) -> None:
     ctx = context(KEYSTONE_ROLE_ASSIGNMENT)
-    await put(ctx, manifests.managed(ctx.children, KORC_ROLE_ASSIGNMENT, "assignment", {"projectRef": "project"}))
+    await put(
+        ctx, manifests.managed_manifest(ctx.children, KORC_ROLE_ASSIGNMENT, "assignment", {"projectRef": "project"})
+    )
     lockout = Lockout(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW, undo=undo)
     assert await has_written(ctx, cutoff(ctx, lockout)) is not undo
 
@@ -432,7 +437,9 @@ async def test_undo_waits_for_the_revocation_of_a_credential_whose_secret_stays_
     await cutoffs.revoke_credentials(ctx, undo)
     assert await get(ctx, value) is None
     await put(ctx, value)
-    await put(ctx, manifests.managed(ctx.children, KORC_APPLICATION_CREDENTIAL, "credential-v1", {"userRef": "user"}))
+    await put(
+        ctx, manifests.managed_manifest(ctx.children, KORC_APPLICATION_CREDENTIAL, "credential-v1", {"userRef": "user"})
+    )
     assert (await cutoffs.revoke_credentials(ctx, undo)).linger
     assert await get(ctx, value)
 
@@ -487,7 +494,7 @@ async def test_another_orders_claim_does_not_make_an_edited_user_a_former_one() 
     ctx = service_context()
     edited = ctx.account.model_copy(update={"user_name": "edited"})
     user, claim = live(service.user(ctx.order, edited, 1, "1")), service.user_claim(ctx.order, edited)
-    reading = BlockReading(ACCOUNT, starts_over=True, claims=frozenset())
+    reading = BlockReadResult(ACCOUNT, starts_over=True, claims=frozenset())
     assert ctx.former_identity(reading, seen(user, claims={claim: ctx.inputs.ref.workflow_id})).names
     assert not ctx.former_identity(reading, seen(user, claims={claim: "another order"})).names
 
@@ -516,9 +523,9 @@ def test_foreign_object_with_the_name_of_a_probe_is_not_hidden_from_the_step() -
 @clock.virtual
 async def test_poll_runs_no_removal_stage_once_the_plane_is_gone() -> None:
     ctx, stage, run = context(over=None), removal.RELEASE_CLAIMS, AsyncMock()
-    await removal._try_each(replace(ctx, guard=None), [stage], {stage: run})
+    await removal._run_each_stage_once(replace(ctx, guard=None), [stage], {stage: run})
     run.assert_not_awaited()
-    await removal._try_each(ctx, [stage], {stage: run})
+    await removal._run_each_stage_once(ctx, [stage], {stage: run})
     run.assert_awaited_once()
 
 
@@ -543,9 +550,9 @@ async def test_missing_crd_blocks_a_deletion_only_while_the_plane_exists() -> No
 @clock.virtual
 async def test_obsolete_step_keeps_the_record_of_a_refused_login(monkeypatch: pytest.MonkeyPatch) -> None:
     ctx, drop = context(), AsyncMock()
-    monkeypatch.setattr(controlplane.probe, "is_refused", lambda *_: False)
+    monkeypatch.setattr(controlplane.probe, "is_credential_rejected", lambda *_: False)
     monkeypatch.setattr(claims, "drop", drop)
     ctx.guard.check.side_effect = StepObsolete("obsolete")
     with pytest.raises(StepObsolete):
-        await controlplane._lift_refusal(ctx, Mock(), AsyncMock(seen=Mock()))
+        await controlplane._clear_rejection_record(ctx, Mock(), AsyncMock(seen=Mock()))
     drop.assert_not_awaited()

@@ -7,7 +7,7 @@ from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
 from activities.clients.errors import ClusterError
 from activities.projection.errors import StepObsolete
-from activities.step.errors import at_boundary
+from activities.step.errors import as_application_errors
 from activities.step.instrument import instrument
 from tests.support.metrics import DURATION, ERRORS, Change, read
 from tests.support.telemetry import Told
@@ -45,7 +45,7 @@ def test_metrics_have_the_expected_names_labels_and_buckets(told: Told) -> None:
 )
 def test_step_error_is_counted_under_its_step_and_condition_labels(told: Told, block: str, condition_type: str) -> None:
     change = Change(told)
-    with pytest.raises(ApplicationError), at_boundary(), instrument(DECLARED[block]):
+    with pytest.raises(ApplicationError), as_application_errors(), instrument(DECLARED[block]):
         raise ClusterError("reading it", 503, "ServiceUnavailable", "")
     assert change(f"{ERRORS}_total", sub_reconciler=block, condition_type=condition_type) == 1
     assert change.errors == 1

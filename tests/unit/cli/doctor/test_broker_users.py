@@ -86,7 +86,7 @@ class Cloud:
         return topology.vhost_name
 
     async def checks(self):
-        return await planes._brokers(self.cluster, list(self.planes.values()))
+        return await planes._check_brokers(self.cluster, list(self.planes.values()))
 
     async def problems(self):
         problems = [check for check in await self.checks() if check.state.value != "ok" or check.skipped]
@@ -127,7 +127,7 @@ async def test_printed_command_deletes_the_users_of_a_deleted_order(cloud, broke
         "delete_user jobs-0123abcd-v1",
         "delete_user jobs-0123abcd-v2",
     ]
-    assert command in [line.plain for line in show.wrapped(show.styled(warning.remedy), 60)]
+    assert command in [line.plain for line in show.wrap_lines(show.styled(warning.remedy), 60)]
 
 
 def test_broker_name_is_quoted_in_commands():

@@ -17,6 +17,6 @@ async def test_doctor_names_the_fields_that_the_crd_lacks(dropped):
     async def schemas(_kind):
         return {"io.c5c3.v1alpha1.KeystoneProject": schema}
 
-    warnings = await definitions.outdated(SimpleNamespace(name="edge-1", schemas=schemas))
+    warnings = await definitions.outdated_crd_warnings(SimpleNamespace(name="edge-1", schemas=schemas))
     assert len(warnings) == bool(dropped)
     assert all(f"spec.{field}" in warnings[0] for field in dropped)

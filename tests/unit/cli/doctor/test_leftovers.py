@@ -16,7 +16,7 @@ async def test_each_missing_order_has_one_finding_that_says_what_its_deletion_de
     project, user = story.part("one", "project"), story.part("one", "user")
     for ref in (project, user):
         await story.strip(ref)
-    checks = await leftovers.children(story.world.clusters, REGISTRY)
+    checks = await leftovers.check_orphaned_children(story.world.clusters, REGISTRY)
     findings = {check.text.split()[0]: check for check in checks}
     assert (len(checks), findings.keys()) == (2, {project.workflow_id, user.workflow_id})
     assert all(f"{kind} openstack/" in findings[user.workflow_id].text for kind in ("User", "Secret", "Lease"))
@@ -32,7 +32,7 @@ async def test_order_of_an_unregistered_cluster_is_revoked_with_that_clusters_na
     lost = OrderRef.parse("KeystoneUser:team-a/owner@edge-9")
     meta = {"name": "claim", "namespace": story.plane, "labels": ownership_labels(lost)}
     await story.admin.create(LEASE, {"metadata": meta, "spec": {"holderIdentity": lost.workflow_id}})
-    (check,) = await leftovers.children(story.world.clusters, REGISTRY)
+    (check,) = await leftovers.check_orphaned_children(story.world.clusters, REGISTRY)
     assert "Retire a cluster" in check.remedy
     assert check.remedy.endswith("c5c3-orders revoke team-a@edge-9")
 

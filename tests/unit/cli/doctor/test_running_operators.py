@@ -47,7 +47,9 @@ async def after_restore(story, *, dry_run=False):
 @story_test
 async def test_doctor_warns_of_korcs_drift_detection(story, container, warns):
     await deploy_korc(story, **container)
-    assert any("restores revoked access" in check.text for check in await versions.of_workloads(story.admin)) == warns
+    assert (
+        any("restores revoked access" in check.text for check in await versions.check_workloads(story.admin)) == warns
+    )
 
 
 @pytest.mark.parametrize(("replicas", "pods"), [(1, 0), (0, 1)])

@@ -36,7 +36,7 @@ def order(kind, namespace="books", conditions=(), **meta):
 @pytest.mark.parametrize("kind", [kinds.MARIADB_DATABASE, kinds.RABBITMQ_VHOST])
 def test_missing_operator_is_a_failure_only_for_an_order_that_its_plane_admits(kind):
     def fails(one, *planes):
-        checks = systems.checks(systems.OPTIONAL, systems.admitted([one], planes))
+        checks = systems.checks(systems.OPTIONAL, systems.allowed_orders([one], planes))
         return any(check.state.value == "fail" for check in checks)
 
     offering = plane({"infrastructure": INFRASTRUCTURE})
@@ -77,4 +77,4 @@ def test_long_deletion_is_a_failure_unless_its_tenant_holds_it(type_, reason, st
         deletionTimestamp=(datetime.now(UTC) - timedelta(hours=1)).isoformat(),
         finalizers=["c5c3.io/keystoneuser-teardown"],
     )
-    assert [check.state.value for check in deletions.stuck([deleted], 600)] == [state]
+    assert [check.state.value for check in deletions.check_stuck_deletions([deleted], 600)] == [state]

@@ -59,7 +59,10 @@ def test_unparsable_version_produces_no_check(text: str) -> None:
 
 
 def test_no_unknown_versions_warning_if_every_version_was_found() -> None:
-    assert versions.unknown([check for each in versions.SYSTEMS for check in each.checks("1.0", "server")]) == []
+    assert (
+        versions.report_unknown_versions([check for each in versions.SYSTEMS for check in each.checks("1.0", "server")])
+        == []
+    )
 
 
 async def test_openbao_reports_its_version_with_its_health(tmp_path: Path) -> None:

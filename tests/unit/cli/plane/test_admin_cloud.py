@@ -90,7 +90,7 @@ def test_a_private_key_in_the_ca_file_is_left_out(file, tmp_path):
     pair = authority(tmp_path, "ca")
     (tmp_path / "both.pem").write_text(pair.key.read_text() + pair.certificate.read_text())
     file.write_text(one(cacert=str(tmp_path / "both.pem")))
-    assert bundles.whole(config.load(None).ca_file).pem == pair.certificate.read_text()
+    assert bundles.read_whole_bundle(config.load(None).ca_file).pem == pair.certificate.read_text()
 
 
 @pytest.mark.parametrize("password", ["01234567", "yes", "Off", "1_000", "0x1F", "1.10", "12:34", "2026-01-01", "="])

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from deploy.local.authority import LOCAL_NAMES, authority, issue
 from tests.support.command_line import closed_port
 from worker.cli.errors import CommandError
-from worker.cli.keystone.ca_bundle import is_public, needed, whole
+from worker.cli.keystone.ca_bundle import is_public, read_needed_certificates, read_whole_bundle
 
 TRUST_STORE = Path(requests.certs.where()).read_text()
 
@@ -65,8 +65,8 @@ def test_only_the_roots_needed_for_login_and_catalog_are_kept(tmp_path):
     inner, outer = authority(tmp_path, "inner"), authority(tmp_path, "outer")
     path = bundle(tmp_path / "bundle.pem", outer, inner, beside=TRUST_STORE)
     with server(tmp_path, inner) as login, server(tmp_path, outer) as catalog:
-        assert needed(path, login, login).pem == pem(inner)
-        assert needed(path, login, catalog).pem == pem(inner, outer)
+        assert read_needed_certificates(path, login, login).pem == pem(inner)
+        assert read_needed_certificates(path, login, catalog).pem == pem(inner, outer)
 
 
 def test_an_intermediate_is_kept_only_if_the_server_does_not_send_it(tmp_path):
@@ -74,9 +74,9 @@ def test_an_intermediate_is_kept_only_if_the_server_does_not_send_it(tmp_path):
     middle = intermediate(tmp_path, root)
     path = bundle(tmp_path / "bundle.pem", root, middle)
     with server(tmp_path, middle) as url:
-        assert needed(path, url, url).pem == pem(middle, root)
+        assert read_needed_certificates(path, url, url).pem == pem(middle, root)
     with server(tmp_path, middle, middle) as url:
-        assert needed(path, url, url).pem == pem(root)
+        assert read_needed_certificates(path, url, url).pem == pem(root)
 
 
 def test_small_bundle_is_kept_whole_if_the_catalogs_address_is_unreachable(tmp_path, capsys):
@@ -84,11 +84,11 @@ def test_small_bundle_is_kept_whole_if_the_catalogs_address_is_unreachable(tmp_p
     small = bundle(tmp_path / "small.pem", inner, outer)
     large = bundle(tmp_path / "large.pem", inner, outer, beside=TRUST_STORE)
     with server(tmp_path, inner) as login, closed_port() as address:
-        assert needed(small, login, f"https://{address}").pem == pem(inner, outer)
-        assert needed(large, login, f"https://{address}").pem == pem(inner)
+        assert read_needed_certificates(small, login, f"https://{address}").pem == pem(inner, outer)
+        assert read_needed_certificates(large, login, f"https://{address}").pem == pem(inner)
     assert capsys.readouterr().err.count(address) == 2
     with pytest.raises(CommandError, match="at most 128 KiB"):
-        whole(large)
+        read_whole_bundle(large)
 
 
 def test_bundle_with_a_private_root_does_not_count_as_public(tmp_path):

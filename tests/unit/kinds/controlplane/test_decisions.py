@@ -33,7 +33,7 @@ from workflows.api import probed_login
 from workflows.api.child import Child
 from workflows.api.controlplane import ACCEPT, ControlPlane
 from workflows.controlplane import decide, eligibility, logins, manifests, reasons
-from workflows.controlplane.probe_input import AdminProbeInput, last_success_holds
+from workflows.controlplane.probe_input import AdminProbeInput, is_last_success_valid
 from workflows.reconcile.decision import WriteOperation
 
 PROBING = AdminProbeInput(
@@ -47,7 +47,7 @@ PROBING = AdminProbeInput(
     has_children=False,
     has_moved=False,
 )
-LOGINS = [with_data(live(body), PROBING.for_korc) for body in manifests.korcs_logins(CHILDREN)]
+LOGINS = [with_data(live(body), PROBING.for_korc) for body in manifests.korc_credential_secrets(CHILDREN)]
 PROBE = live(manifests.probe(CHILDREN, "new", ID))
 DOMAIN = live(manifests.domain(CHILDREN))
 
@@ -62,7 +62,7 @@ def record(age: float = 3600, digest: str = "new") -> Child:
         external=PLANE.spec.services.keystone.external,
         admin_credential=PLANE.spec.korc.admin_credential,
     )
-    return live(manifests.record(CHILDREN, login))
+    return live(manifests.verified_credential_lease(CHILDREN, login))
 
 
 def test_cleanup_deletes_only_the_planes_own_unused_secrets_after_a_while() -> None:
@@ -102,15 +102,15 @@ def test_stores_are_created_only_with_an_address_and_if_the_plane_names_none() -
 def test_orders_wait_while_an_edited_plane_has_not_been_probed() -> None:
     status = {"conditions": [condition("AdminCredentialReady", "True", generation=3)]}
     edited = with_meta(ControlPlane(metadata=PLANE.metadata, status=status), generation=4)
-    assert probed_login.as_probed(with_meta(edited, generation=3), None).admin_credential_ready
-    assert not probed_login.as_probed(edited, None).admin_credential_ready
+    assert probed_login.with_verified_credential(with_meta(edited, generation=3), None).admin_credential_ready
+    assert not probed_login.with_verified_credential(edited, None).admin_credential_ready
 
 
 def test_other_operator_counts_as_running_only_while_it_holds_its_lease() -> None:
     held = {"holderIdentity": "operator", "renewTime": NOW.isoformat()}
-    assert eligibility.reference_running("Ready", {"metadata": {"namespace": "system"}, "spec": held}, NOW)
+    assert eligibility.check_cobaltcore_running("Ready", {"metadata": {"namespace": "system"}, "spec": held}, NOW)
     for field in held:
-        assert not eligibility.reference_running(
+        assert not eligibility.check_cobaltcore_running(
             "Ready", {"metadata": {"namespace": "system"}, "spec": held | {field: ""}}, NOW
         )
 
@@ -124,9 +124,11 @@ def test_foreign_probe_or_secret_is_neither_used_nor_deleted() -> None:
 
 def test_unrecorded_success_counts_only_while_the_spec_and_korcs_secrets_are_unchanged() -> None:
     probing = replace(PROBING, before=PLANE.status.conditions[0])
-    assert last_success_holds(probing, seen(*LOGINS))
-    assert not last_success_holds(probing, seen())
-    assert not last_success_holds(replace(probing, children=CHILDREN._replace(plane=plane(ready=False))), seen(*LOGINS))
+    assert is_last_success_valid(probing, seen(*LOGINS))
+    assert not is_last_success_valid(probing, seen())
+    assert not is_last_success_valid(
+        replace(probing, children=CHILDREN._replace(plane=plane(ready=False))), seen(*LOGINS)
+    )
 
 
 def test_move_to_another_keystone_is_recorded_and_discards_an_unused_domain_import() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from pydantic import ValidationError
 
-from workflows.api.controlplane import PAUSED, ControlPlane, plane_for
+from workflows.api.controlplane import PAUSED, ControlPlane, parse_plane_for_namespace
 
 UPSTREAM = {
     "apiVersion": "c5c3.io/v1alpha1",
@@ -221,7 +221,7 @@ def test_first_assignment_of_a_namespace_counts_and_duplicates_are_listed() -> N
     second = {"namespace": "a", "allowedRoles": ["admin"], "allowCatalogEntries": True}
     raw = with_entries(remote, first, {"namespace": "b"}, second)
     whole = ControlPlane.model_validate(raw)
-    for plane in (whole, plane_for(raw, "a", "")):
+    for plane in (whole, parse_plane_for_namespace(raw, "a", "")):
         entry = plane.assignment("a", "")
         assert entry is not None
         assert (entry.allowed_roles, entry.allow_catalog_entries) == (("reader",), False)
@@ -234,4 +234,4 @@ def test_plane_passed_to_an_order_omits_the_entries_of_other_namespaces() -> Non
     others = [{"namespace": name} for name in names]
     other_clusters = [{"namespace": "a", "targetClusterRef": {"name": name}} for name in names]
     large = with_entries(*others, *other_clusters, own, own, allowed=(*names, "a"))
-    assert plane_for(large, "a", "") == ControlPlane.model_validate(with_entries(own, allowed=("a",)))
+    assert parse_plane_for_namespace(large, "a", "") == ControlPlane.model_validate(with_entries(own, allowed=("a",)))

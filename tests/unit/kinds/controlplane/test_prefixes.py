@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from workflows.api.controlplane import ControlPlane, plane_for
+from workflows.api.controlplane import ControlPlane, parse_plane_for_namespace
 
 ENTRIES = [
     {"namespace": "pr-*", "allowedRoles": ["short"]},
@@ -33,6 +33,6 @@ ENTRIES = [
 )
 def test_exact_entry_wins_and_then_the_longest_prefix_on_the_same_cluster(entries, namespace, cluster, roles):
     raw = {"metadata": {"name": "cp", "namespace": "pr-cloud"}, "spec": {"namespaceAssignments": entries}}
-    for plane in (ControlPlane.model_validate(raw), plane_for(raw, namespace, cluster)):
+    for plane in (ControlPlane.model_validate(raw), parse_plane_for_namespace(raw, namespace, cluster)):
         entry = plane.assignment(namespace, cluster)
         assert (entry and entry.allowed_roles) == roles

@@ -48,7 +48,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_ROLE, KORC_SERVICE, SECRET
 from workflows.api.orders.keystoneservice import AccountStatus
 from workflows.api.rotation import CredentialStatus, Schedule
-from workflows.children.manifests import REVOKED, revoking_all
+from workflows.children.manifests import REVOKED, revoke_all_generations
 from workflows.children.state import Phase
 from workflows.delivery.overlap import RESTORED
 from workflows.keystone import findings
@@ -67,9 +67,9 @@ from workflows.logins.generations import (
     GenerationOrigin,
     Generations,
 )
-from workflows.logins.login import Login, PasswordState, decide_login, withdraw
+from workflows.logins.login import Login, PasswordState, decide_login, withdraw_user_password
 from workflows.logins.restriction import ORDER_GENERATION, Restriction, RestrictionImports
-from workflows.logins.restriction_imports import was_dropped
+from workflows.logins.restriction_imports import was_restriction_pruned
 from workflows.reconcile.decision import Decision, WriteOperation
 from workflows.reconcile.observed import Body, fingerprint
 from workflows.reconcile.verdict import not_ready
@@ -142,7 +142,7 @@ def assignment(role: str, *, is_deleted: bool = False, **status: Any) -> Body:
 
 def series_of(*assignments: Body) -> CredentialTerms:
     given = inputs(allowing(allowedRoles=["member", "reader"]), userRef={"name": "ann"}, projectRef={"name": "atlas"})
-    return order_kind.series(given, CHILDREN, membership(), assignments)
+    return order_kind.credential_terms(given, CHILDREN, membership(), assignments)
 
 
 ONE, TWO, THREE = map(credential, (1, 2, 3))
@@ -192,7 +192,7 @@ def test_revocation_is_reported_only_once_keystone_has_confirmed_it() -> None:
     record = annotated(imported(KORC_PROJECT, "credential-v1-probe"), {REVOKES: "{}"})
     assert decide(status, *children).fields["revokedGeneration"] == 1
     assert not decide(status, *children, record).fields["revokedGeneration"]
-    assert not revoking_all(annotated(OFFERED, {REVOKED: "2"}), [1])
+    assert not revoke_all_generations(annotated(OFFERED, {REVOKED: "2"}), [1])
 
 
 def test_retired_credential_keeps_its_secrets_and_its_status_until_it_is_revoked() -> None:
@@ -313,7 +313,7 @@ def test_password_that_keystone_could_reject_is_withdrawn_while_korc_may_send_it
         writes(decide_login(LOGIN, seen(OFFERED, unreported(ONE, stopped(LOGIN_REJECTED[0]["message"]))))) == WITHDRAW
     )
     assert not decide_login(changing, seen(OFFERED, ONE)).writes
-    assert not withdraw(CHILDREN, seen(WITHDRAWN, busy))
+    assert not withdraw_user_password(CHILDREN, seen(WITHDRAWN, busy))
     assert not decide_login(replace(LOGIN, password=PasswordState.DUE), seen(OFFERED), needed_since=NOW).ready
 
 
@@ -397,7 +397,7 @@ def test_restored_credential_counts_as_checked_if_korc_waits_only_for_a_lost_imp
 def test_named_role_counts_until_keystone_has_lost_it() -> None:
     given = inputs(userRef={"name": "ann"}, projectRef={"name": "atlas"}, roles=["member"])
     lost = assignment("reader", roleID="b", conditions=[{"type": "AssignmentReady", "reason": findings.MISSING}])
-    assert order_kind.series(
+    assert order_kind.credential_terms(
         given, CHILDREN, membership(), [assignment("member", roleID="a", is_deleted=True), lost]
     ).roles == {"a"}
 
@@ -425,22 +425,26 @@ def test_pending_role_delays_only_the_first_credential() -> None:
 @pytest.mark.parametrize("message", ["unassigned role", "Could not find role"])
 def test_credential_fails_if_keystone_rejects_one_of_its_roles(message: str) -> None:
     rejected = unreported(credential(1, RESTRICTED), retrying(message))
-    assert restriction_imports.refusal(generations(NONE, rejected, series=RESTRICTED), 1).phase is Phase.FAILED
-    assert not restriction_imports.refusal(generations(NONE, reporting(rejected, retrying()), series=RESTRICTED), 1)
+    assert (
+        restriction_imports.check_missing_role(generations(NONE, rejected, series=RESTRICTED), 1).phase is Phase.FAILED
+    )
+    assert not restriction_imports.check_missing_role(
+        generations(NONE, reporting(rejected, retrying()), series=RESTRICTED), 1
+    )
 
 
 def test_successor_records_the_current_roles_only_while_keystone_rejects_it() -> None:
     issued = annotated(credential(2, RESTRICTED), {ROLES: "b"})
-    assert not restriction_imports.record(generations(FIRST, issued, series=RESTRICTED))
+    assert not restriction_imports.update_annotations(generations(FIRST, issued, series=RESTRICTED))
     rejected = unreported(issued, retrying("unassigned role"))
-    (retry,) = restriction_imports.record(generations(FIRST, rejected, series=RESTRICTED))
+    (retry,) = restriction_imports.update_annotations(generations(FIRST, rejected, series=RESTRICTED))
     assert retry.body["metadata"]["annotations"][ROLES] == "a"
 
 
 def test_only_a_granted_role_is_a_reason_to_retry_a_rejected_password() -> None:
     for status in ("True", "False"):
         ready = {"type": "AssignmentReady", "status": status, "lastTransitionTime": NOW.isoformat()}
-        assert bool(order_kind.grants([assignment("member", conditions=[ready])])) is (status == "True")
+        assert bool(order_kind.role_grant_times([assignment("member", conditions=[ready])])) is (status == "True")
 
 
 DAILY = {"interval": "24h", "gracePeriod": "1h"}
@@ -487,8 +491,8 @@ def test_due_password_rotation_delays_a_revocation_only_for_a_limited_time() -> 
 def test_superseded_credential_does_not_show_a_dropped_restriction() -> None:
     credentials = {1: annotated(managed(KORC_APPLICATION_CREDENTIAL, "credential"), {ORDER_GENERATION: "4"})}
     terms = SimpleNamespace(restriction=Restriction((), (), 4))
-    assert was_dropped(SimpleNamespace(terms=terms, credentials=credentials, live=1))
-    assert not was_dropped(SimpleNamespace(terms=terms, credentials=credentials, live=2))
+    assert was_restriction_pruned(SimpleNamespace(terms=terms, credentials=credentials, live=1))
+    assert not was_restriction_pruned(SimpleNamespace(terms=terms, credentials=credentials, live=2))
 
 
 def test_import_of_a_service_is_reused_only_if_it_is_current_and_stays() -> None:

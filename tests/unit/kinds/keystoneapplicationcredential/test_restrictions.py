@@ -8,7 +8,7 @@ from tests.support.stories.tenants import reported, story_test
 from tests.support.tenants import ROLE
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_SERVICE
 from workflows.keystone.services.same_type import other_services
-from workflows.reconcile.observed import child_of
+from workflows.reconcile.observed import parse_child
 from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.row("AC31")
@@ -198,7 +198,7 @@ async def test_second_service_of_a_type_stops_a_new_rule_but_no_rotation(story):
     await edit(story, credentialGeneration=3)
     assert await served(story) == (3, {"member"}, [RULE])
     services = (await story.admin.list(KORC_SERVICE, story.plane))["items"]
-    assert other_services([child_of(KORC_SERVICE, raw) for raw in services], ["dns"], "") == []
+    assert other_services([parse_child(KORC_SERVICE, raw) for raw in services], ["dns"], "") == []
 
 
 @story_test

@@ -233,7 +233,7 @@ async def test_existing_order_keeps_a_reserved_type_that_a_new_order_is_refused(
 @in_memory(OtherTypes)
 async def test_keystoneservice_sharing_an_entrys_type_is_ready_and_warns_about_the_entry(story, type_, named):
     async def warnings():
-        listed = await orders.listed(story.world.clusters, [REGISTRY["KeystoneService"].resource], None, "all")
+        listed = await orders.list_orders(story.world.clusters, [REGISTRY["KeystoneService"].resource], None, "all")
         return [each.text for each in await ready_orders.shared_types(story.admin, listed.orders)]
 
     await served(story)

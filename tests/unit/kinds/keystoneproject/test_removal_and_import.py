@@ -41,10 +41,10 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_PROJECT, KORC_USER
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.keystone import projects
-from workflows.keystone.child import on_delete
+from workflows.keystone.child import set_deletion_policy
 from workflows.keystone.provision.adoption import KEYSTONE_ID
 from workflows.keystoneproject import decide, manifests, removal
-from workflows.keystoneroleassignment.existing import check_consent
+from workflows.keystoneroleassignment.existing import check_project_allowed
 from workflows.reconcile.decision import Decision, WriteOperation
 from workflows.reconcile.observed import Body
 
@@ -64,7 +64,7 @@ def decide_on(*children: Child, over: ControlPlane = ALLOWING, **spec: Any) -> D
 def test_explicit_delete_overrides_retain_only_for_the_orders_own_unused_project() -> None:
     def overrides(*children: Child, **more: Any) -> bool:
         removing = removal.decide(inputs(deletionPolicy="Delete", **more), MARKS, seen(*children))
-        return on_delete(RETAINED, retain=False) in removing.writes
+        return set_deletion_policy(RETAINED, retain=False) in removing.writes
 
     assert overrides(RETAINED)
     assert not overrides(RETAINED, existing=True)
@@ -78,7 +78,7 @@ def test_explicit_delete_overrides_retain_only_for_the_orders_own_unused_project
 
 
 def test_project_is_retained_although_its_child_is_already_being_deleted() -> None:
-    retaining = on_delete(PROJECT, retain=True)
+    retaining = set_deletion_policy(PROJECT, retain=True)
     assert retaining in decide_on(deleting(PROJECT), deletionPolicy="Retain").writes
     assert retaining not in decide_on(deleting(PROJECT)).writes
     assert retaining not in decide_on(deleting(RETAINED), deletionPolicy="Retain").writes
@@ -100,15 +100,15 @@ def test_only_a_live_import_of_the_same_project_keeps_it() -> None:
 
 @pytest.mark.parametrize("change", [{"name": ""}, {"domainName": ""}, {"name": "admin"}])
 def test_incomplete_or_reserved_entry_allows_no_project(change: Body) -> None:
-    assert projects.allows(ALLOWING, ORDER, ID)
-    assert not projects.allows(allowing(allowedProjects=[ENTRY | change]), ORDER, ID)
+    assert projects.is_project_allowed(ALLOWING, ORDER, ID)
+    assert not projects.is_project_allowed(allowing(allowedProjects=[ENTRY | change]), ORDER, ID)
 
 
 def test_no_role_is_granted_on_an_import_that_is_unidentified_or_reserved() -> None:
-    assert check_consent(ORDER, ALLOWING, IMPORT) is None
-    assert check_consent(ORDER, PLANE, IMPORT)
-    assert check_consent(ORDER, ALLOWING, found(IMPORT, name="admin"))
-    assert check_consent(ORDER, ALLOWING, unreported(imported(KORC_PROJECT, "project", name=ORDER.name)))
+    assert check_project_allowed(ORDER, ALLOWING, IMPORT) is None
+    assert check_project_allowed(ORDER, PLANE, IMPORT)
+    assert check_project_allowed(ORDER, ALLOWING, found(IMPORT, name="admin"))
+    assert check_project_allowed(ORDER, ALLOWING, unreported(imported(KORC_PROJECT, "project", name=ORDER.name)))
 
 
 def test_existing_project_is_ready_only_with_a_current_import_and_its_domain() -> None:

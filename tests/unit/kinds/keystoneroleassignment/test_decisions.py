@@ -66,7 +66,7 @@ GROUP = group.group_of({"group": {"name": "devs"}}, PLANE)
 
 
 def lease(grant: Grant = GRANT) -> Child:
-    return live(claim.taking(ORDER, CHILDREN, grant, seen())[0].body)
+    return live(claim.acquire_lease(ORDER, CHILDREN, grant, seen())[0].body)
 
 
 def before_removal(*children: Child) -> RemovalDecision:
@@ -90,8 +90,8 @@ def test_role_is_granted_only_once_all_ids_are_known_and_claimed() -> None:
 
 def test_order_holds_one_claim_under_its_current_id() -> None:
     former = lease(GRANT._replace(role=OTHER_ID))
-    assert deleted(claim.taking(ORDER, CHILDREN, GRANT, seen(former))) == [former.metadata.name]
-    (renaming,) = claim.taking(ORDER, CHILDREN, GRANT, seen(with_spec(lease(), holderIdentity="former")))
+    assert deleted(claim.acquire_lease(ORDER, CHILDREN, GRANT, seen(former))) == [former.metadata.name]
+    (renaming,) = claim.acquire_lease(ORDER, CHILDREN, GRANT, seen(with_spec(lease(), holderIdentity="former")))
     assert renaming.body == {"spec": {"holderIdentity": ORDER.workflow_id}}
     assert not claim.own_leases(CHILDREN, seen(with_meta(former, labels=MARKS.labels)))
     assert not claim.foreign_lease(CHILDREN, GRANT, seen(foreign(former)))
@@ -106,8 +106,8 @@ def test_detached_assignment_does_not_claim_its_grant_again() -> None:
 
 
 def test_detaching_an_assignment_does_not_grant_the_role_again() -> None:
-    assert "cloudCredentialsRef" in claim.leaving_grant(CHILDREN, seen(ASSIGNMENT))[0].body["spec"]
-    assert "cloudCredentialsRef" not in claim.leaving_grant(CHILDREN, seen(deleting(ASSIGNMENT)))[0].body["spec"]
+    assert "cloudCredentialsRef" in claim.detach_from_grant(CHILDREN, seen(ASSIGNMENT))[0].body["spec"]
+    assert "cloudCredentialsRef" not in claim.detach_from_grant(CHILDREN, seen(deleting(ASSIGNMENT)))[0].body["spec"]
 
 
 def test_former_project_is_searched_only_for_the_same_role_and_actor() -> None:
@@ -143,8 +143,8 @@ def test_grant_is_left_only_to_a_live_assignment_of_the_same_grant() -> None:
 
 def test_foreign_import_of_another_group_does_not_revoke_the_role() -> None:
     other = imported(KORC_KEYSTONE_GROUP, "group", name="ops")
-    assert group.imports_another(GROUP, CHILDREN, seen(other))
-    assert not group.imports_another(GROUP, CHILDREN, seen(foreign(other)))
+    assert group.imports_other_group(GROUP, CHILDREN, seen(other))
+    assert not group.imports_other_group(GROUP, CHILDREN, seen(foreign(other)))
 
 
 def test_import_of_a_group_is_repeated_once_keystone_has_lost_it() -> None:
@@ -190,7 +190,7 @@ def test_claim_stays_and_nothing_is_granted_until_a_revocation_is_confirmed() ->
     children = ROLE, USER, PROJECT, lease(), record
     assert not before_removal(*children).writes
     assert (WriteOperation.APPLY, "assignment") not in writes(decide(REQUEST, seen(*children)))
-    assert claim.made_grant(CHILDREN, seen(*children)) == REQUEST.grant(seen(ASSIGNMENT)) == GRANT
+    assert claim.current_grant(CHILDREN, seen(*children)) == REQUEST.grant(seen(ASSIGNMENT)) == GRANT
 
 
 def test_holder_of_the_claim_keeps_its_role_although_a_duplicate_is_older() -> None:
@@ -224,7 +224,9 @@ def test_orders_for_other_group_names_share_a_grant_only_with_the_same_id() -> N
         older = sibling("older", groupID=group_id)
         older["spec"]["group"] = {"name": "ops"}
         assert bool(duplicates.check_duplicate(given, [older])) is (group_id == ID)
-    assert claim.made_grant(CHILDREN, seen(found(ASSIGNMENT, userID="", groupID=ID))) == GRANT._replace(to_group=True)
+    assert claim.current_grant(CHILDREN, seen(found(ASSIGNMENT, userID="", groupID=ID))) == GRANT._replace(
+        to_group=True
+    )
 
 
 def duplicate_message(*older: Body) -> str:

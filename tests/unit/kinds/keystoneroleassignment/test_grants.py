@@ -38,7 +38,10 @@ async def both_granted(story):
     await story.group_is_renamed()
     await story.place("two", RENAMED)
     await story.leases_are_missing()
-    with mock.patch.object(claim, "taking", return_value=()), mock.patch.object(duplicates, "check_duplicate") as check:
+    with (
+        mock.patch.object(claim, "acquire_lease", return_value=()),
+        mock.patch.object(duplicates, "check_duplicate") as check,
+    ):
         check.return_value = None
         await story.turns(8)
     assert [ready(await story.find(name)) for name in ("one", "two")] == [True, True]

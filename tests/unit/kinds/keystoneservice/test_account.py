@@ -15,9 +15,9 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
 from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.children.removal import RemovalDecision
-from workflows.keystone.korc import UNLATCHED_AT, just_fetched
+from workflows.keystone.korc import UNLATCHED_AT, was_just_fetched
 from workflows.keystoneservice import manifests
-from workflows.keystoneservice.accounts.account import admin_refusal, decide_account, names_admin
+from workflows.keystoneservice.accounts.account import decide_account, names_admin, reject_admin_account
 from workflows.keystoneservice.delivering import delivery
 from workflows.logins.passwords import GENERATION, MAYBE_RECORDED, generation_of
 from workflows.reconcile.decision import Decision, WriteOperation
@@ -48,7 +48,7 @@ def decide_on(
     """If K-ORC has just reported on the user, the import by id that precedes a write is answered at once."""
     decision = decide_account(live.reg, user, status, live.seen, swept)
     probe = next((each.body for each in decision.writes if "id" in each.body.get("spec", {}).get("import", {})), None)
-    if probe is None or not just_fetched(live.reg.children.own(KORC_USER, "user", live.seen), live.seen.now):
+    if probe is None or not was_just_fetched(live.reg.children.own(KORC_USER, "user", live.seen), live.seen.now):
         return decision
     live.put(probe, AVAILABLE, id_=probe["spec"]["import"]["id"], resource={"enabled": True})
     decision = decide_account(live.reg, user, status, live.seen, swept)
@@ -111,7 +111,7 @@ def put_ready_account(live: Live, over: Account = CREATED, **user: Any) -> None:
 def test_planes_admin_is_refused_in_any_spelling_even_with_adopt(name: str, domain: str, adopt: bool) -> None:
     reg, user = Live().reg, account(userName=name, domainName=domain, adopt=adopt)
     assert names_admin(reg, user)
-    found = admin_refusal(reg, user, may_own=False)
+    found = reject_admin_account(reg, user, may_own=False)
     assert (found.verdict.reason, found.verdict.status, found.verdict.requeue_after) == (
         "ServiceAccountCollision",
         False,
@@ -141,7 +141,7 @@ def test_admin_refusal_uses_the_planes_configured_user_and_domain() -> None:
 @pytest.mark.row("A04")
 def test_admin_refusal_does_not_suggest_deleting_an_order_that_may_own_the_admin() -> None:
     live, user = Live(), account(userName="admin")
-    owned, free = (admin_refusal(live.reg, user, may_own=may_own) for may_own in (True, False))
+    owned, free = (reject_admin_account(live.reg, user, may_own=may_own) for may_own in (True, False))
     assert "Configure a separate user" in owned.verdict.message
     assert "Delete this order" not in owned.verdict.message
     assert "Delete this order and create it under another name" in free.verdict.message

@@ -42,8 +42,8 @@ def expect(
 
 def put_ready_catalog(live: Live, entry: Catalog = TWO) -> None:
     live.done(
-        manifests.entry(live.reg, entry).service,
-        *(manifests.entry(live.reg, entry).endpoint(each) for each in entry.endpoints),
+        manifests.catalog_manifests(live.reg, entry).service,
+        *(manifests.catalog_manifests(live.reg, entry).endpoint(each) for each in entry.endpoints),
     )
 
 
@@ -55,32 +55,32 @@ def test_only_the_probe_is_created_until_it_has_an_answer() -> None:
     live = Live()
     assert "'images'" in expect(decide_on(live), "ProbingForCollision", (WriteOperation.CREATE, PROBE))
     for conditions in ((), (WORKING,), (DENIED,)):
-        live.put(manifests.entry(live.reg, TWO).probe, *conditions)
+        live.put(manifests.catalog_manifests(live.reg, TWO).probe, *conditions)
         expect(decide_on(live), "ProbingForCollision")
 
 
 def test_probe_failure_on_an_external_plane_gets_a_specific_reason() -> None:
     live = Live(plane(external=URL))
-    live.put(manifests.entry(live.reg, TWO).probe, DENIED)
+    live.put(manifests.catalog_manifests(live.reg, TWO).probe, DENIED)
     assert expect(decide_on(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
 
 
 @pytest.mark.parametrize("conditions", [DONE, stopped(AMBIGUOUS)])
 def test_existing_service_is_a_collision_that_names_both_remedies(conditions: tuple[dict[str, Any], ...]) -> None:
     live = Live()
-    live.put(manifests.entry(live.reg, TWO).probe, *conditions)
-    live.unclaimed.add(manifests.entry(live.reg, TWO).claim)
+    live.put(manifests.catalog_manifests(live.reg, TWO).probe, *conditions)
+    live.unclaimed.add(manifests.catalog_manifests(live.reg, TWO).claim)
     message = expect(decide_on(live), "ServiceCollision")
     for part in ("'images'", "'image'", "spec.catalog.adopt", "serviceName"):
         assert part in message
-    live.put(manifests.entry(live.reg, TWO).probe, *conditions, age=timedelta(minutes=3))
+    live.put(manifests.catalog_manifests(live.reg, TWO).probe, *conditions, age=timedelta(minutes=3))
     expect(decide_on(live), "ServiceCollision", (WriteOperation.DELETE, PROBE))
 
 
 def test_absent_service_is_claimed_then_created_and_its_probe_deleted() -> None:
     live = Live()
-    live.put(manifests.entry(live.reg, TWO).probe, *ABSENT)
-    claim = manifests.entry(live.reg, TWO).claim
+    live.put(manifests.catalog_manifests(live.reg, TWO).probe, *ABSENT)
+    claim = manifests.catalog_manifests(live.reg, TWO).claim
     decision = decide_on(live)
     expect(decision, "WaitingForCatalog", (WriteOperation.CLAIM, ("Lease", claim)))
     labels = {"c5c3.io/claims": "service", "c5c3.io/claims-exactly": "true"}
@@ -96,11 +96,11 @@ def test_absent_service_is_claimed_then_created_and_its_probe_deleted() -> None:
 def test_adopt_skips_the_probe_and_deletes_an_existing_probe() -> None:
     entry = TWO.model_copy(update={"adopt": True})
     live = Live()
-    live.claims[manifests.entry(live.reg, entry).claim] = live.me
+    live.claims[manifests.catalog_manifests(live.reg, entry).claim] = live.me
     expect(decide_on(live, entry), "WaitingForCatalog", (WriteOperation.APPLY, SERVICE))
-    live.put(manifests.entry(live.reg, entry).probe, *DONE)
+    live.put(manifests.catalog_manifests(live.reg, entry).probe, *DONE)
     expect(decide_on(live, entry), "WaitingForCatalog", (WriteOperation.APPLY, SERVICE), (WriteOperation.DELETE, PROBE))
-    live.put(manifests.entry(live.reg, entry).probe, *DONE, deleting=True)
+    live.put(manifests.catalog_manifests(live.reg, entry).probe, *DONE, deleting=True)
     expect(decide_on(live, entry), "WaitingForCatalog", (WriteOperation.APPLY, SERVICE))
 
 
@@ -109,7 +109,7 @@ def test_own_service_makes_the_catalog_ready_and_a_leftover_probe_is_deleted() -
     live = Live()
     put_ready_catalog(live)
     expect(decide_on(live), "CatalogRegistered")
-    live.put(manifests.entry(live.reg, TWO).probe, *DONE)
+    live.put(manifests.catalog_manifests(live.reg, TWO).probe, *DONE)
     expect(decide_on(live), "CatalogRegistered", (WriteOperation.DELETE, PROBE))
 
 
@@ -118,13 +118,13 @@ def test_own_service_makes_the_catalog_ready_and_a_leftover_probe_is_deleted() -
 def test_foreign_object_with_a_catalog_childs_name_is_reported_and_never_written(what: str) -> None:
     live = Live()
     if what == "probe":
-        live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, labels={})
+        live.put(manifests.catalog_manifests(live.reg, TWO).probe, *ABSENT, labels={})
     else:
         put_ready_catalog(live)
         body = (
-            manifests.entry(live.reg, TWO).service
+            manifests.catalog_manifests(live.reg, TWO).service
             if what == "service"
-            else manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[1])
+            else manifests.catalog_manifests(live.reg, TWO).endpoint(TWO.endpoints[1])
         )
         live.put(body, *DONE, id_="theirs", labels={"c5c3.io/keystoneservice-name": "images"})
     decision = decide_on(live)
@@ -138,9 +138,9 @@ def test_foreign_object_with_a_catalog_childs_name_is_reported_and_never_written
 
 def test_endpoints_follow_the_service_once_it_is_available() -> None:
     live = Live()
-    live.put(manifests.entry(live.reg, TWO).service, WORKING)
+    live.put(manifests.catalog_manifests(live.reg, TWO).service, WORKING)
     assert SERVICE[1] in expect(decide_on(live), "WaitingForCatalog")
-    live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-0")
+    live.put(manifests.catalog_manifests(live.reg, TWO).service, *DONE, id_="service-0")
     assert PUBLIC[1] in expect(
         decide_on(live), "WaitingForCatalog", (WriteOperation.APPLY, PUBLIC), (WriteOperation.APPLY, INTERNAL)
     )
@@ -163,7 +163,7 @@ def test_status_has_one_row_per_declared_interface_and_ids_once_known() -> None:
         "endpoints": [{"interface": "public", "id": ""}, {"interface": "internal", "id": ""}],
     }
     put_ready_catalog(live)
-    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[1]), WORKING)
+    live.put(manifests.catalog_manifests(live.reg, TWO).endpoint(TWO.endpoints[1]), WORKING)
     decision = decide_on(live)
     assert INTERNAL[1] in expect(decision, "WaitingForCatalog")
     assert decision.fields["catalog"] == {
@@ -176,12 +176,16 @@ def test_status_has_one_row_per_declared_interface_and_ids_once_known() -> None:
 def test_terminal_error_of_the_service_is_reported_before_those_of_endpoints() -> None:
     live = Live()
     put_ready_catalog(live)
-    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *stopped(conflict("bad url")), id_=ENDPOINT_ID)
+    live.put(
+        manifests.catalog_manifests(live.reg, TWO).endpoint(TWO.endpoints[0]),
+        *stopped(conflict("bad url")),
+        id_=ENDPOINT_ID,
+    )
     assert "bad url" in expect(decide_on(live), "CatalogFailed")
-    live.put(manifests.entry(live.reg, TWO).service, *stopped(conflict("no right")), id_="s")
+    live.put(manifests.catalog_manifests(live.reg, TWO).service, *stopped(conflict("no right")), id_="s")
     assert "no right" in expect(decide_on(live), "CatalogFailed")
     # A failed Endpoint takes precedence over a pending Service.
-    live.put(manifests.entry(live.reg, TWO).service, WORKING, id_="s")
+    live.put(manifests.catalog_manifests(live.reg, TWO).service, WORKING, id_="s")
     assert "bad url" in expect(decide_on(live), "CatalogFailed")
 
 
@@ -190,14 +194,14 @@ def test_endpoint_change_that_keystone_refuses_is_not_ready() -> None:
     live = Live()
     put_ready_catalog(live)
     refused = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 400")
-    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), AVAILABLE, refused, id_=ENDPOINT_ID)
+    live.put(manifests.catalog_manifests(live.reg, TWO).endpoint(TWO.endpoints[0]), AVAILABLE, refused, id_=ENDPOINT_ID)
     assert "but got 400" in expect(decide_on(live), "WaitingForCatalog")
 
 
 def test_terminal_errors_get_no_specific_reason_on_an_external_plane() -> None:
     live = Live(plane(external=URL))
     put_ready_catalog(live)
-    live.put(manifests.entry(live.reg, TWO).service, *stopped(conflict("x509")), id_="s")
+    live.put(manifests.catalog_manifests(live.reg, TWO).service, *stopped(conflict("x509")), id_="s")
     assert "K-ORC has given up" in expect(decide_on(live), "CatalogFailed")
 
 
@@ -207,9 +211,9 @@ def test_child_available_only_for_an_older_generation_is_not_ready(which: str) -
     live = Live()
     put_ready_catalog(live)
     body = (
-        manifests.entry(live.reg, TWO).service
+        manifests.catalog_manifests(live.reg, TWO).service
         if which == "service"
-        else manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0])
+        else manifests.catalog_manifests(live.reg, TWO).endpoint(TWO.endpoints[0])
     )
     available = condition("Available", "True", "Success", generation=2)
     live.put(body, available, id_="x")
@@ -223,16 +227,18 @@ def test_child_available_only_for_an_older_generation_is_not_ready(which: str) -
 def test_wait_on_an_external_plane_takes_its_reason_only_from_the_child_being_waited_for() -> None:
     live = Live(plane(external=URL))
     put_ready_catalog(live)
-    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), DENIED, id_=ENDPOINT_ID)
+    live.put(manifests.catalog_manifests(live.reg, TWO).endpoint(TWO.endpoints[0]), DENIED, id_=ENDPOINT_ID)
     assert expect(decide_on(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
-    live.put(manifests.entry(live.reg, TWO).service, WORKING, id_="s")
+    live.put(manifests.catalog_manifests(live.reg, TWO).service, WORKING, id_="s")
     expect(decide_on(live), "WaitingForCatalog")
 
 
 def test_changed_url_is_applied_after_the_endpoint_was_checked_by_id() -> None:
     live = Live()
     put_ready_catalog(live)
-    body = manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0].model_copy(update={"url": "https://old"}))
+    body = manifests.catalog_manifests(live.reg, TWO).endpoint(
+        TWO.endpoints[0].model_copy(update={"url": "https://old"})
+    )
     live.put(body, AVAILABLE, id_=ENDPOINT_ID)
     first = decide_on(live)
     expect(first, "WaitingForCatalog", (WriteOperation.CREATE, ("Endpoint", f"{PUBLIC[1]}-probe")))
@@ -246,16 +252,16 @@ def test_service_deleted_by_hand_has_its_endpoints_deleted_first() -> None:
     """K-ORC blocks the deletion until all referring objects are removed."""
     live = Live()
     put_ready_catalog(live)
-    live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="s", deleting=True)
+    live.put(manifests.catalog_manifests(live.reg, TWO).service, *DONE, id_="s", deleting=True)
     said = expect(
         decide_on(live), "WaitingForCatalog", (WriteOperation.DELETE, PUBLIC), (WriteOperation.DELETE, INTERNAL)
     )
     assert "will be recreated afterward" in said
     for each in TWO.endpoints:
-        live.put(manifests.entry(live.reg, TWO).endpoint(each), *DONE, id_=ENDPOINT_ID, deleting=True)
+        live.put(manifests.catalog_manifests(live.reg, TWO).endpoint(each), *DONE, id_=ENDPOINT_ID, deleting=True)
     expect(decide_on(live), "WaitingForCatalog")
     for each in TWO.endpoints:
-        live.drop(manifests.entry(live.reg, TWO).endpoint(each))
+        live.drop(manifests.catalog_manifests(live.reg, TWO).endpoint(each))
     expect(decide_on(live), "WaitingForCatalog")  # a new reference would block it again
 
 
@@ -265,8 +271,8 @@ def test_service_deleted_by_hand_has_its_endpoints_deleted_first() -> None:
 @pytest.mark.row("A24")
 def test_services_that_differ_in_case_do_not_collide() -> None:
     live, upper, lower = Live(), catalog(serviceName="Reports", adopt=True), catalog(serviceName="reports")
-    assert manifests.entry(live.reg, upper).claim != manifests.entry(live.reg, lower).claim
-    theirs = manifests.entry(live.reg, lower).service
+    assert manifests.catalog_manifests(live.reg, upper).claim != manifests.catalog_manifests(live.reg, lower).claim
+    theirs = manifests.catalog_manifests(live.reg, lower).service
     live.put({**theirs, "metadata": {**theirs["metadata"], "name": "theirs"}}, *DONE, id_="s", labels={})
     assert decide_on(live, upper).verdict.reason == "WaitingForCatalog"
 
@@ -274,7 +280,7 @@ def test_services_that_differ_in_case_do_not_collide() -> None:
 def test_adopt_does_not_take_a_service_that_another_managed_child_owns() -> None:
     """An order migrated from CobaltCore has no claim."""
     live, entry = Live(), TWO.model_copy(update={"adopt": True})
-    theirs = manifests.entry(live.reg, TWO).service
+    theirs = manifests.catalog_manifests(live.reg, TWO).service
     theirs = {**theirs, "metadata": {**theirs["metadata"], "name": "theirs", "labels": {}}}
     live.put(theirs, *DONE, id_="s", labels={})
     assert "Service openstack/theirs" in expect(decide_on(live, entry), "ServiceCollision")
@@ -294,16 +300,16 @@ LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
 def test_terminal_korc_error_of_a_service_without_an_id_is_cleared_only_after_a_fresh_probe() -> None:
     live = Live()
     put_ready_catalog(live)
-    live.put(manifests.entry(live.reg, TWO).service, *LATCHED)
+    live.put(manifests.catalog_manifests(live.reg, TWO).service, *LATCHED)
     expect(decide_on(live), "WaitingForCatalog", (WriteOperation.CREATE, PROBE))
-    live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, age=timedelta(minutes=4))
+    live.put(manifests.catalog_manifests(live.reg, TWO).probe, *ABSENT, age=timedelta(minutes=4))
     expect(decide_on(live), "WaitingForCatalog", (WriteOperation.DELETE, PROBE))
-    live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, age=timedelta(minutes=2))
+    live.put(manifests.catalog_manifests(live.reg, TWO).probe, *ABSENT, age=timedelta(minutes=2))
     expect(decide_on(live), "CatalogFailed", (WriteOperation.UNLATCH, SERVICE))
-    live.put(manifests.entry(live.reg, TWO).probe, *DONE, age=timedelta(minutes=2))
+    live.put(manifests.catalog_manifests(live.reg, TWO).probe, *DONE, age=timedelta(minutes=2))
     expect(decide_on(live), "ServiceCollision")
     # An adopting order needs no probe.
-    body = manifests.entry(live.reg, TWO).service
+    body = manifests.catalog_manifests(live.reg, TWO).service
     live.put({**body, "metadata": {**body["metadata"], "annotations": {"c5c3.io/adopts": "true"}}}, *LATCHED)
     expect(decide_on(live, TWO.model_copy(update={"adopt": True})), "CatalogFailed", (WriteOperation.UNLATCH, SERVICE))
 
@@ -311,7 +317,7 @@ def test_terminal_korc_error_of_a_service_without_an_id_is_cleared_only_after_a_
 def test_terminal_korc_error_of_an_endpoint_is_cleared() -> None:
     live = Live()
     put_ready_catalog(live)
-    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *LATCHED)
+    live.put(manifests.catalog_manifests(live.reg, TWO).endpoint(TWO.endpoints[0]), *LATCHED)
     assert REFUSED in expect(decide_on(live), "CatalogFailed", (WriteOperation.UNLATCH, PUBLIC))
 
 
@@ -338,7 +344,7 @@ def test_pending_removal_keeps_the_condition_false_but_does_not_hide_errors() ->
     held = decide_on(live, TWO, SWEEPING)
     expect(held, "WaitingForCatalog", (WriteOperation.DELETE, ("Role", "old")))
     assert held.fields["catalog"]["serviceID"] == "service-0"
-    live.put(manifests.entry(live.reg, TWO).service, *stopped(conflict("no right")), id_="s")
+    live.put(manifests.catalog_manifests(live.reg, TWO).service, *stopped(conflict("no right")), id_="s")
     assert "no right" in expect(
         decide_on(live, TWO, SWEEPING), "CatalogFailed", (WriteOperation.DELETE, ("Role", "old"))
     )
@@ -353,15 +359,18 @@ def test_endpoint_with_a_stale_service_id_is_deleted_and_recreated() -> None:
     put_ready_catalog(live)
     for endpoint in TWO.endpoints:
         live.put(
-            manifests.entry(live.reg, TWO).endpoint(endpoint),
+            manifests.catalog_manifests(live.reg, TWO).endpoint(endpoint),
             *DONE,
             id_=ENDPOINT_ID,
             resource={"serviceID": "service-0"},
         )
     expect(decide_on(live), "CatalogRegistered")
-    live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-1")
+    live.put(manifests.catalog_manifests(live.reg, TWO).service, *DONE, id_="service-1")
     live.put(
-        manifests.entry(live.reg, TWO).endpoint(internal), *DONE, id_=ENDPOINT_ID, resource={"serviceID": "service-1"}
+        manifests.catalog_manifests(live.reg, TWO).endpoint(internal),
+        *DONE,
+        id_=ENDPOINT_ID,
+        resource={"serviceID": "service-1"},
     )
     decision = decide_on(live)
     message = expect(decision, "WaitingForCatalog", (WriteOperation.DELETE, PUBLIC))
@@ -369,17 +378,20 @@ def test_endpoint_with_a_stale_service_id_is_deleted_and_recreated() -> None:
         assert part in message
     assert decision.linger
     live.put(
-        manifests.entry(live.reg, TWO).endpoint(public),
+        manifests.catalog_manifests(live.reg, TWO).endpoint(public),
         *DONE,
         id_=ENDPOINT_ID,
         resource={"serviceID": "service-0"},
         deleting=True,
     )
     expect(decide_on(live), "WaitingForCatalog")
-    live.drop(manifests.entry(live.reg, TWO).endpoint(public))
+    live.drop(manifests.catalog_manifests(live.reg, TWO).endpoint(public))
     expect(decide_on(live), "WaitingForCatalog", (WriteOperation.APPLY, PUBLIC))
     live.put(
-        manifests.entry(live.reg, TWO).endpoint(public), *DONE, id_=ENDPOINT_ID, resource={"serviceID": "service-1"}
+        manifests.catalog_manifests(live.reg, TWO).endpoint(public),
+        *DONE,
+        id_=ENDPOINT_ID,
+        resource={"serviceID": "service-1"},
     )
     expect(decide_on(live), "CatalogRegistered")
 
@@ -388,8 +400,10 @@ def test_endpoint_with_a_stale_service_id_is_deleted_and_recreated() -> None:
 def test_endpoint_without_a_reported_service_id_is_not_recreated(told: dict[str, str]) -> None:
     live = Live()
     put_ready_catalog(live)
-    live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-1")
-    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *DONE, id_=ENDPOINT_ID, resource=told)
+    live.put(manifests.catalog_manifests(live.reg, TWO).service, *DONE, id_="service-1")
+    live.put(
+        manifests.catalog_manifests(live.reg, TWO).endpoint(TWO.endpoints[0]), *DONE, id_=ENDPOINT_ID, resource=told
+    )
     expect(decide_on(live), "CatalogRegistered")
 
 
@@ -397,7 +411,7 @@ def test_endpoint_that_korc_is_still_working_on_is_not_recreated() -> None:
     live = Live()
     put_ready_catalog(live)
     live.put(
-        manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]),
+        manifests.catalog_manifests(live.reg, TWO).endpoint(TWO.endpoints[0]),
         WORKING,
         id_=ENDPOINT_ID,
         resource={"serviceID": "gone"},

@@ -10,10 +10,10 @@ from tests.support.registration import order
 from tests.support.things import NOW, plane
 from workflows.api.controlplane import ControlPlane
 from workflows.keystoneservice import gates
-from workflows.keystoneservice.declared_blocks import undeclared, was_swept
+from workflows.keystoneservice.declared_blocks import undeclared_block_verdict, was_block_cleaned_up
 from workflows.keystoneservice.kind import KIND
 from workflows.reconcile import gates as shared
-from workflows.reconcile.conditions import changes
+from workflows.reconcile.conditions import compute_status_patch
 from workflows.reconcile.verdict import Verdict
 
 BOTH: dict[str, Any] = {"catalog": {"serviceType": "image"}, "account": {"project": {"name": "service"}}}
@@ -44,25 +44,25 @@ def listing(*names: str) -> dict[str, Any]:
     ],
 )
 def test_consent_admits_only_allowed_namespaces(namespace: str, spec: dict[str, Any], admitted: bool) -> None:
-    gate = gates.consent(order(namespace=namespace), "openstack/cp", over(**spec))
+    gate = gates.check_registration_allowed(order(namespace=namespace), "openstack/cp", over(**spec))
     assert (gate is None) is admitted
 
 
 @pytest.mark.row("S05")
 def test_a_refusal_names_the_plane_the_namespace_and_the_field() -> None:
-    gate = gates.consent(order(), "openstack/cp", over())
+    gate = gates.check_registration_allowed(order(), "openstack/cp", over())
     assert gate is not None
     assert (gate.reason, gate.requeue_after) == ("NamespaceNotAllowed", 10)
     for part in ("openstack/cp", "'team-a'", "spec.korc.serviceRegistrations.allowedNamespaces"):
         assert part in gate.message
-    missing = gates.consent(order(), "openstack/cp", None)
+    missing = gates.check_registration_allowed(order(), "openstack/cp", None)
     assert missing is not None
     assert (missing.reason, missing.requeue_after) == ("ControlPlaneNotFound", 10)
 
 
 @pytest.mark.row("S03")
 def test_gate_refusal_is_reported_on_catalog_and_account_only_if_they_are_in_the_spec() -> None:
-    gate = shared.admin_credential(plane(ready=False))
+    gate = shared.check_admin_credential(plane(ready=False))
     assert gate is not None
     both = KIND.refused(BOTH, gate)
     assert [(v.type, v.status, v.reason, v.requeue_after) for v in both] == [
@@ -79,10 +79,10 @@ def test_gate_refusal_is_reported_on_catalog_and_account_only_if_they_are_in_the
 
 
 def test_name_too_long_for_a_label_is_reported_as_an_error_of_both_catalog_and_account() -> None:
-    gate = shared.order_name(order("x" * 64))
+    gate = shared.check_order_name(order("x" * 64))
     assert gate is not None
     assert [v.reason for v in KIND.refused(BOTH, gate)] == ["CatalogError", "ServiceAccountError"]
-    assert shared.order_name(order("x" * 63)) is None
+    assert shared.check_order_name(order("x" * 63)) is None
 
 
 # -- whether anything undeclared may be left --------------------------------------------------------------------
@@ -90,7 +90,7 @@ def test_name_too_long_for_a_label_is_reported_as_an_error_of_both_catalog_and_a
 
 def status(*verdicts: Verdict, generation: int = 1) -> dict[str, Any]:
     types = ("CatalogReady", "AccountReady")
-    return changes({}, generation, types, verdicts, {}, "", NOW) or {}
+    return compute_status_patch({}, generation, types, verdicts, {}, "", NOW) or {}
 
 
 def verdict(type_: str, status_: bool, reason: str) -> Verdict:
@@ -104,17 +104,17 @@ REGISTERED = verdict("CatalogReady", True, "CatalogRegistered")
 def test_account_counts_as_cleaned_up_only_if_its_condition_is_true_at_the_current_generation() -> None:
     for account, swept in (
         (verdict("AccountReady", True, "AccountProvisioned"), True),
-        (undeclared("account"), True),
+        (undeclared_block_verdict("account"), True),
         (verdict("AccountReady", False, "WaitingForServiceAccounts"), False),
     ):
-        assert was_swept(status(REGISTERED, account), 1, "account") is swept
-        assert not was_swept(status(REGISTERED, account), 2, "account"), "the spec has changed since"
-    assert not was_swept({}, 1, "account")
+        assert was_block_cleaned_up(status(REGISTERED, account), 1, "account") is swept
+        assert not was_block_cleaned_up(status(REGISTERED, account), 2, "account"), "the spec has changed since"
+    assert not was_block_cleaned_up({}, 1, "account")
 
 
 @pytest.mark.row("S13", "S03")
 @pytest.mark.parametrize("reason", ["ControlPlaneNotFound", "NamespaceNotAllowed", "WaitingForAdminCredential"])
 def test_account_removed_from_a_frozen_order_does_not_count_as_cleaned_up(reason: str) -> None:
     """The block may have been taken out of the order while the gate was shut: its children are there still."""
-    frozen = status(verdict("CatalogReady", False, reason), undeclared("account"))
-    assert not was_swept(frozen, 1, "account")
+    frozen = status(verdict("CatalogReady", False, reason), undeclared_block_verdict("account"))
+    assert not was_block_cleaned_up(frozen, 1, "account")

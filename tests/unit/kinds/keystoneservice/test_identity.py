@@ -41,7 +41,8 @@ def there(user: Account = USER, entry: Catalog = ENTRY, **admin: Any) -> Live:
     imported = manifests.domain(reg, user)
     roles = [body(reg, role) for role in user.roles for body in (manifests.role_import, manifests.assignment)]
     live.done(
-        manifests.entry(reg, entry).service, *(manifests.entry(reg, entry).endpoint(each) for each in entry.endpoints),
+        manifests.catalog_manifests(reg, entry).service,
+        *(manifests.catalog_manifests(reg, entry).endpoint(each) for each in entry.endpoints),
         *([imported] if imported else []), manifests.project(reg, user), *roles,
     )  # fmt: skip
     applied = {"appliedPasswordRef": delivery.password_name(reg.ref, 1)}
@@ -66,7 +67,7 @@ def decide_on(live: Live, user: Account, claims: frozenset[str] = frozenset()) -
     marks, kinds = manifests.marks(live.reg.ref, live.reg.uid), sweep.OF_DECLARED_ACCOUNT
 
     def keeps(name: str) -> bool:
-        return name not in gone.names and sweep.keeps(live.reg.ref, declared)(name)
+        return name not in gone.names and sweep.expected_children_filter(live.reg.ref, declared)(name)
 
     swept = once_proved(lambda seen: decide_removal(kinds, marks, live.reg.plane, seen, keeps), live.seen)
     return decide_account(live.reg, user, AccountStatus(password_generation=1), live.seen, swept, gone.description)
@@ -126,7 +127,7 @@ def test_changed_service_is_deleted_along_with_its_endpoints() -> None:
     marks, keeps = manifests.marks(live.reg.ref, live.reg.uid), lambda name: name == f"{P}service-probe"
     swept = once_proved(lambda seen: decide_removal(sweep.CATALOG, marks, live.reg.plane, seen, keeps), live.seen)
     for new in (catalog(serviceName="newer"), catalog(serviceType="volume")):
-        made = frozenset({manifests.entry(live.reg, ENTRY).claim})
+        made = frozenset({manifests.catalog_manifests(live.reg, ENTRY).claim})
         gone = identity.former_identity(live.reg, new, live.seen, made)
         assert gone.names == {f"{P}service", f"{P}endpoint-public"}
         decision = decide_catalog(live.reg, new, live.seen, swept, gone.description)
@@ -143,9 +144,9 @@ def test_child_renamed_by_hand_is_not_replaced_as_if_the_spec_had_changed() -> N
     live.put(edited, *DONE, id_="user-0")
     assert replaced(live, USER, frozenset({manifests.user_claim(live.reg, USER)})) == FormerIdentity()
     assert replaced(live, USER) == FormerIdentity(), "nor does a user go where nothing is claimed at all"
-    service = manifests.entry(live.reg, catalog(serviceName="theirs")).service
+    service = manifests.catalog_manifests(live.reg, catalog(serviceName="theirs")).service
     live.put(service, *DONE, id_="service-0")
-    ours = frozenset({manifests.entry(live.reg, ENTRY).claim})
+    ours = frozenset({manifests.catalog_manifests(live.reg, ENTRY).claim})
     assert identity.former_identity(live.reg, ENTRY, live.seen, ours) == FormerIdentity()
     assert identity.former_identity(live.reg, ENTRY, live.seen, frozenset()) == FormerIdentity()
 
@@ -180,7 +181,7 @@ def test_claims_decide_whether_a_changed_domain_name_is_a_rename_or_replaces_the
     live = there(domainName="Default")
     moved = account("reader", create=True, domainName="Ops")
     former = frozenset({manifests.user_claim(live.reg, USER)})
-    assert former < set(identity.deciding_claims(live.reg, moved, live.seen))
+    assert former < set(identity.claims_to_read(live.reg, moved, live.seen))
     assert replaced(live, moved, former).names == {f"{P}project"} | BOUND
     assert replaced(live, moved, frozenset()) == FormerIdentity(), "nobody can tell, so nothing goes"
 

@@ -129,7 +129,7 @@ def test_imports_use_the_admin_credential_and_managed_children_the_password_logi
         "secretName": "mine",
         "cloudName": "west",
     }
-    assert manifests.entry(west, catalog()).service["spec"]["cloudCredentialsRef"] == {
+    assert manifests.catalog_manifests(west, catalog()).service["spec"]["cloudCredentialsRef"] == {
         **PASSWORD_CLOUD,
         "cloudName": "west",
     }
@@ -140,8 +140,10 @@ def test_service_name_defaults_to_the_orders_name() -> None:
     reg = registration()
     for declared, name in (({}, "images"), ({"serviceName": " Glance é "}, " Glance é ")):
         entry = catalog(**declared)
-        assert manifests.entry(reg, entry).probe["spec"]["import"] == {"filter": {"type": "image", "name": name}}
-        assert manifests.entry(reg, entry).service["spec"]["resource"] == {
+        assert manifests.catalog_manifests(reg, entry).probe["spec"]["import"] == {
+            "filter": {"type": "image", "name": name}
+        }
+        assert manifests.catalog_manifests(reg, entry).service["spec"]["resource"] == {
             "type": "image",
             "name": name,
             "enabled": True,
@@ -150,7 +152,7 @@ def test_service_name_defaults_to_the_orders_name() -> None:
 
 def test_endpoint_manifest_has_the_declared_interface_and_url() -> None:
     declared = Endpoint(interface="internal", url="http://glance:9292/v2/$(project_id)s")
-    assert manifests.entry(registration(), catalog()).endpoint(declared)["spec"]["resource"] == {
+    assert manifests.catalog_manifests(registration(), catalog()).endpoint(declared)["spec"]["resource"] == {
         "interface": "internal",
         "url": "http://glance:9292/v2/$(project_id)s",
         "serviceRef": f"{P}service",
@@ -252,12 +254,22 @@ def test_claims_are_equal_exactly_for_names_that_keystone_considers_equal() -> N
     assert manifests.project_claim(one, created) == manifests.project_claim(other, spelled)
     assert manifests.project_claim(one, created) == projects.claim(plane(), "Billing"), "whoever orders the project"
     assert manifests.user_claim(one, created) != manifests.user_claim(other, account(userName="glance", domainName="x"))
-    assert manifests.entry(one, catalog()).claim == manifests.entry(other, catalog(serviceName="images")).claim
+    assert (
+        manifests.catalog_manifests(one, catalog()).claim
+        == manifests.catalog_manifests(other, catalog(serviceName="images")).claim
+    )
     named = catalog(serviceName="Images")
-    assert manifests.entry(one, catalog()).claim != manifests.entry(other, named).claim, "Keystone has both"
-    assert manifests.entry(one, catalog()).claim == manifests.entry(other, named).folded_claim, "as it was called"
-    assert manifests.entry(one, catalog()).claim != manifests.entry(one, catalog(serviceType="volume")).claim
-    assert len({manifests.user_claim(one, account()), manifests.entry(one, catalog()).claim}) == 2
+    assert manifests.catalog_manifests(one, catalog()).claim != manifests.catalog_manifests(other, named).claim, (
+        "Keystone has both"
+    )
+    assert (
+        manifests.catalog_manifests(one, catalog()).claim == manifests.catalog_manifests(other, named).folded_claim
+    ), "as it was called"
+    assert (
+        manifests.catalog_manifests(one, catalog()).claim
+        != manifests.catalog_manifests(one, catalog(serviceType="volume")).claim
+    )
+    assert len({manifests.user_claim(one, account()), manifests.catalog_manifests(one, catalog()).claim}) == 2
 
 
 # -- what a sweep leaves ------------------------------------------------------------------------------------------
@@ -279,17 +291,17 @@ def names(*blocks: Any) -> set[str]:
 
 def test_cleanup_keeps_every_child_that_the_spec_declares() -> None:
     full = spec(*FULL)
-    assert {name for name in names(*FULL) if not sweep.keeps(order(), full)(name)} == set()
+    assert {name for name in names(*FULL) if not sweep.expected_children_filter(order(), full)(name)} == set()
     for name in names(*FULL):
         assert is_child(name)
-    assert sweep.keeps(order(), full)(f"{P}password-v41"), "superseded ones are not the sweep's"
+    assert sweep.expected_children_filter(order(), full)(f"{P}password-v41"), "superseded ones are not the sweep's"
 
 
 def test_cleanup_selects_the_endpoints_and_roles_removed_from_the_spec() -> None:
     entry, user = FULL
     public, admin = entry.endpoints
     less = spec(entry.model_copy(update={"endpoints": (admin,)}), user.model_copy(update={"roles": ("reader",)}))
-    gone = {name for name in names(*FULL) if not sweep.keeps(order(), less)(name)}
+    gone = {name for name in names(*FULL) if not sweep.expected_children_filter(order(), less)(name)}
     member = f"member-{eight_hex('Member')}"
     assert gone == {f"{P}endpoint-{public.interface}", f"{P}role-{member}", f"{P}assign-{member}"}
 
@@ -298,7 +310,11 @@ def test_cleanup_selects_the_endpoints_and_roles_removed_from_the_spec() -> None
 def test_cleanup_selects_every_child_of_a_catalog_or_account_removed_from_the_spec(kept: str) -> None:
     entry, user = FULL
     left = spec(entry if kept == "catalog" else None, user if kept == "account" else None)
-    went = [c for c in everything(registration(), FULL) if not sweep.keeps(order(), left)(c["metadata"]["name"])]
+    went = [
+        c
+        for c in everything(registration(), FULL)
+        if not sweep.expected_children_filter(order(), left)(c["metadata"]["name"])
+    ]
     blocks = {block(c["kind"]) for c in went}
     assert blocks == {"catalog": {"account"}, "account": {"catalog"}}.get(kept, {"account", "catalog"})
     of_block = [c for c in everything(registration(), FULL) if block(c["kind"]) in blocks]

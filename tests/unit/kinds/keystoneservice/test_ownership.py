@@ -67,7 +67,7 @@ from workflows.logins import passwords
 from workflows.reconcile.decision import WriteOperation
 
 CATALOG = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
-ENTRY = replace(manifests.entry(OWNER, CATALOG), children=CHILDREN)
+ENTRY = replace(manifests.catalog_manifests(OWNER, CATALOG), children=CHILDREN)
 SERVICE = live(ENTRY.service)
 REGION = live(ENTRY.region)
 PLAIN_BODY = ENTRY.endpoint(ENTRY.endpoints[0])
@@ -139,12 +139,12 @@ def test_catalog_entry_deletes_only_its_own_probes_and_the_endpoints_of_its_serv
 
 def test_service_type_is_claimed_only_after_its_probe_has_found_nothing() -> None:
     type_ = service_type.ServiceType(children=CHILDREN, declared="dns", names=("dns",))
-    (probe,) = created(service_type.decide_new(ORDER, type_, seen()))
+    (probe,) = created(service_type.claim_service_type(ORDER, type_, seen()))
     proof = live(type_.proof)
-    assert writes(service_type.decide_new(ORDER, type_, seen(unreported(probe, ABSENT), proof))) == [
+    assert writes(service_type.claim_service_type(ORDER, type_, seen(unreported(probe, ABSENT), proof))) == [
         (WriteOperation.CLAIM, type_.claim)
     ]
-    assert not service_type.decide_new(ORDER, type_, seen(unreported(probe), proof)).writes
+    assert not service_type.claim_service_type(ORDER, type_, seen(unreported(probe), proof)).writes
 
 
 def test_user_is_not_updated_while_its_project_is_foreign() -> None:
@@ -190,8 +190,8 @@ def test_children_that_no_spec_would_create_are_not_swept() -> None:
         declaring(PLAIN, serviceRef="another"),
         managed(KORC_ROLE_ASSIGNMENT, "assign-member", groupRef="devs"),
     ):
-        assert unsupported.children(MARKS, seen(child)) == [child]
-        assert unsupported.children(MARKS, seen(foreign(child))) == []
+        assert unsupported.unsupported_children(MARKS, seen(child)) == [child]
+        assert unsupported.unsupported_children(MARKS, seen(foreign(child))) == []
 
 
 def test_unknown_child_is_swept_only_with_an_own_resource_that_it_refers_to() -> None:
@@ -212,7 +212,7 @@ def test_service_is_replaced_only_if_it_was_claimed_for_another_name() -> None:
             ).names
         )
 
-    entry = manifests.entry(OWNER, CATALOG)
+    entry = manifests.catalog_manifests(OWNER, CATALOG)
     assert is_replaced("c5c3-new-1")
     assert is_replaced("old", replace(entry, name="old").claim, entry.claim)
     assert not is_replaced("c5c3-new-1", entry.claim)
@@ -255,7 +255,7 @@ def test_catalog_entry_claims_its_service_name() -> None:
 
 def test_unanswered_probe_is_not_taken_for_an_own_endpoint_without_an_id() -> None:
     def decide(*children: Child) -> ChildState:
-        return endpoints.decide_unused([PLAIN_BODY], CHILDREN, seen(unreported(REGIONAL), *children))
+        return endpoints.check_no_foreign_endpoint([PLAIN_BODY], CHILDREN, seen(unreported(REGIONAL), *children))
 
     (probe,) = created(decide())
     (proof,) = created(decide(unreported(probe, ABSENT)))
@@ -265,7 +265,7 @@ def test_unanswered_probe_is_not_taken_for_an_own_endpoint_without_an_id() -> No
 
 def test_only_the_orders_own_probe_of_the_same_endpoint_shows_another_region() -> None:
     def check(*children: Child) -> ChildState:
-        return endpoints.check_in_place(PLAIN_BODY, PLAIN, CHILDREN, seen(PLAIN, *children))
+        return endpoints.check_endpoint_unchanged(PLAIN_BODY, PLAIN, CHILDREN, seen(PLAIN, *children))
 
     (probe,) = created(check())
     probe = aged(found(probe, region="Elsewhere"), 3600)

@@ -205,7 +205,7 @@ def test_a_consumer_secret_that_was_edited_or_deleted_is_noticed() -> None:
     put_delivery(live)
     put_consumer(live, "mine")
     waits(decide_on(live))
-    live.drop(delivery.consumer(live.reg.ref))
+    live.drop(delivery.consumer_secret_reference(live.reg.ref))
     waits(decide_on(live))
 
 

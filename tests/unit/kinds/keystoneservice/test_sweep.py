@@ -40,7 +40,7 @@ LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
 def all_children() -> Live:
     """The service is adopted, so its deletion needs no search for the endpoints of others."""
     live = Live()
-    for body in (*everything(live.reg, FULL), manifests.entry(live.reg, ENTRY).region):
+    for body in (*everything(live.reg, FULL), manifests.catalog_manifests(live.reg, ENTRY).region):
         bare = {key: value for key, value in body.items() if key != "data"}
         if body["kind"] == KORC_SERVICE:
             bare["metadata"] = {**body["metadata"], "annotations": {"c5c3.io/adopts": "true"}}
@@ -56,7 +56,7 @@ def removal(live: Live, *, gone: bool = False, since: datetime | None = None) ->
 
 def swept(live: Live, entry: Catalog | None, user: Account | None) -> RemovalDecision:
     marks, declared = manifests.marks(live.reg.ref, live.reg.uid), spec(entry, user)
-    keeps = sweep.keeps(live.reg.ref, declared)
+    keeps = sweep.expected_children_filter(live.reg.ref, declared)
     return once_proved(lambda seen: decide_removal(sweep.ALL, marks, plane(), seen, keeps), live.seen)
 
 
@@ -219,7 +219,7 @@ def test_terminating_child_with_a_restored_finalizer_names_who_set_it() -> None:
 def test_remaining_children_are_reported_with_what_holds_them() -> None:
     live = all_children()
     words = condition("Progressing", "True", "Progressing", "Waiting for finalizer openstack.k-orc.cloud/endpoint")
-    live.put(manifests.entry(live.reg, ENTRY).service, words, id_="s", deleting=True)
+    live.put(manifests.catalog_manifests(live.reg, ENTRY).service, words, id_="s", deleting=True)
     push = delivery.push_secret(live.reg, "0" * 64)
     live.put(push, deleting=True, finalizers=("pushsecret.externalsecrets.io/finalizer",))
     left = removal(live).left

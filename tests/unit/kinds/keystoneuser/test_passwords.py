@@ -62,7 +62,7 @@ PASSWORD = with_data(live(passwords.secret(OWN, 1)), {"password": "one"})
 USER = found(live(manifests.user(SERVICE, account(), 1, "1")), appliedPasswordRef=PASSWORD.metadata.name)
 CHANGING = declaring(USER, passwordRef=OWN.name("password-v2"))
 REQUESTED = annotated(USER, {passwords.GENERATION: ""})
-DELIVERED = with_data(live(delivery.consumer(SERVICE.ref)), {"password": "one"})
+DELIVERED = with_data(live(delivery.consumer_secret_reference(SERVICE.ref)), {"password": "one"})
 FETCH = synced(delivery.external_secret(SERVICE, "0" * 64, "1-a"))
 
 
@@ -113,7 +113,9 @@ def test_secret_never_gets_a_password_that_keystone_will_not_receive() -> None:
 
 def test_old_password_counts_as_current_only_after_minutes_of_rejections() -> None:
     def keeps_old(user: Child, age: float = 600) -> bool:
-        return passwords.keeps_refusing(OWN, user, seen(aged(PASSWORD, age), aged(live(passwords.secret(OWN, 2)), age)))
+        return passwords.is_rotation_rejected(
+            OWN, user, seen(aged(PASSWORD, age), aged(live(passwords.secret(OWN, 2)), age))
+        )
 
     rejected = reporting(CHANGING, REJECTED)
     assert keeps_old(rejected)
@@ -147,8 +149,8 @@ def test_credential_knows_when_its_users_password_is_about_to_change() -> None:
 
 def test_rejected_password_is_not_retried_quickly_because_keystone_would_lock_the_user() -> None:
     user = annotated(USER, {korc.UNLATCHED_AT: ago(90).isoformat()})
-    assert korc.unlatch_due(reporting(user, LATCHED), seen(resync_at=NOW))
-    assert not korc.unlatch_due(reporting(user, LOGIN_REJECTED), seen(resync_at=NOW))
+    assert korc.is_forced_retry_due(reporting(user, LATCHED), seen(resync_at=NOW))
+    assert not korc.is_forced_retry_due(reporting(user, LOGIN_REJECTED), seen(resync_at=NOW))
 
 
 def test_user_refers_only_to_its_own_password_and_reports_only_an_applied_one() -> None:
@@ -185,7 +187,7 @@ def test_korc_stops_using_an_accounts_password_only_while_that_is_replaced() -> 
 
 def test_failing_trial_fetch_repeats_only_the_orders_own_push() -> None:
     failing = annotated(
-        reporting(FETCH, (condition("Ready", "False"),)), {PREFLIGHT: f"{passwords.subject_of(USER)}/1/"}
+        reporting(FETCH, (condition("Ready", "False"),)), {PREFLIGHT: f"{passwords.password_identifier(USER)}/1/"}
     )
     push = live(delivery.push_secret(SERVICE, "0" * 64))
     for pushed, expected in ((push, True), (foreign(push), False)):
@@ -257,4 +259,9 @@ def test_leftover_push_secret_does_not_delay_a_rotation_if_backups_are_off() -> 
     )
     source, delivered = (with_data(live(body), content) for body in direct.objects)
     delivered = with_meta(delivered, owner_references=direct.delivered["metadata"]["ownerReferences"])
-    assert user_schedule.delay("team-a", (), direct, "", USER, seen(source, delivered, live(direct.push()))) is None
+    assert (
+        user_schedule.scheduled_rotation_delay(
+            "team-a", (), direct, "", USER, seen(source, delivered, live(direct.push()))
+        )
+        is None
+    )

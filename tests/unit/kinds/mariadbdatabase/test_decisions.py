@@ -101,7 +101,7 @@ def test_children_have_three_labels_and_the_delivered_secret_has_two() -> None:
     assert manifests.database(ordered())["metadata"]["labels"]["c5c3.io/mariadbdatabase-cluster"] == ""
     template = manifests.external_secret(want)["spec"]["target"]["template"]
     assert template == {"metadata": {"labels": three}}
-    delivered = manifests.delivered(want)
+    delivered = manifests.delivered_secret_manifest(want)
     assert set(delivered["metadata"]["labels"]) == set(three) - {"c5c3.io/mariadbdatabase-cluster"}
     assert delivered["metadata"]["ownerReferences"][0]["controller"] is True
     for shared_body in (manifests.service_account("openstack"), database_engine.certificate("openstack")):
@@ -182,7 +182,7 @@ def test_openbao_role_has_exactly_the_expected_statements_and_ttls() -> None:
         ],
         "revocation_statements": [
             "ALTER USER IF EXISTS '{{name}}'@'%' ACCOUNT LOCK;",
-            users.revocation("tenant_a_b")[1],
+            users.revoke_user_sql("tenant_a_b")[1],
         ],
         "default_ttl": 172800,
         "max_ttl": 259200,
@@ -265,7 +265,7 @@ def test_stored_role_with_any_changed_field_compares_unequal(change: Object) -> 
     ],
 )
 def test_plane_without_dynamic_credentials_is_refused_on_both_conditions(spec: Object, word: str) -> None:
-    gate = gates.dynamic(plane(**spec))
+    gate = gates.require_dynamic_credentials(plane(**spec))
     assert gate is not None
     assert (gate.reason, gate.requeue_after) == (reasons.DYNAMIC_UNAVAILABLE, 600)
     assert word in gate.message
@@ -277,19 +277,19 @@ def test_plane_without_dynamic_credentials_is_refused_on_both_conditions(spec: O
 
 @pytest.mark.row("M04", "M05")
 def test_plane_with_dynamic_credentials_passes_the_gate_once_onboarded() -> None:
-    assert gates.dynamic(plane()) is None
+    assert gates.require_dynamic_credentials(plane()) is None
     static = {"database": {"clusterRef": {"name": "mariadb"}, "credentialsMode": "Static"}}
     override = {"keystone": {"databaseCredentialsMode": "Dynamic"}}
-    assert gates.dynamic(plane(infrastructure=static, services=override)) is None
+    assert gates.require_dynamic_credentials(plane(infrastructure=static, services=override)) is None
     waiting = plane().model_copy(update={"status": plane().status.model_copy(update={"conditions": ()})})
-    gate = gates.dynamic(waiting)
+    gate = gates.require_dynamic_credentials(waiting)
     assert gate is not None
     assert (gate.reason, gate.requeue_after) == (reasons.WAITING_FOR_DB_CREDENTIALS, 10)
     assert "setup-database-tenant" in gate.message
 
 
 def test_name_too_long_for_a_label_is_reported_as_invalid() -> None:
-    gate = shared.order_name(order("a" * 64))
+    gate = shared.check_order_name(order("a" * 64))
     assert gate is not None
     assert [v.reason for v in KIND.refused({}, gate)] == ["DatabaseNameInvalid", "DeliveryError"]
 
@@ -344,7 +344,7 @@ def test_a_schema_that_another_database_has_is_a_collision(spec: Object, taken: 
     decision = decide_on(scene)
     assert (decision.verdict.reason == "DatabaseCollision") == taken
     assert "somebodys" not in decision.verdict.message
-    assert (provision.taken_by(scene.want, scene.seen) == f"Database openstack/{name}") == taken
+    assert (provision.other_schema_owner(scene.want, scene.seen) == f"Database openstack/{name}") == taken
 
 
 @pytest.mark.row("M09")
@@ -371,7 +371,7 @@ def test_a_new_schema_is_claimed_and_another_orders_claim_is_a_collision() -> No
     assert (decision.verdict.reason, decision.writes) == ("DatabaseCollision", ())
     assert "team-b" not in decision.verdict.message
     assert f"deleting Lease openstack/{write.name}" in decision.verdict.message
-    assert provision.taken_by(scene.want, scene.seen) == "MariaDBDatabase:team-b/other"
+    assert provision.other_schema_owner(scene.want, scene.seen) == "MariaDBDatabase:team-b/other"
     scene.claims[write.name] = scene.want.ref.workflow_id
     assert decide_on(scene).verdict.reason == "WaitingForClientCertificate"
     assert manifests.claim(ordered(databaseName="Reports_db")) != manifests.claim(scene.want)
@@ -569,14 +569,14 @@ def test_database_address_is_internal_on_keystones_cluster_and_the_published_one
     assert at_keystone == Address(host="mariadb.ks.svc", port=3306)
     for want, word in ((ordered(of=placed), "the management cluster"), (ordered(order(cluster="edge-2")), "edge-2")):
         assert delivery.address(want) is None
-        refused = delivery.no_address(want)
+        refused = delivery.report_missing_address(want)
         assert (refused.verdict.reason, refused.verdict.requeue_after) == ("DatabaseNotPublished", 600)
         for each in (word, "publishedDatabaseEndpoint", ".svc:3306", "openstack/cp"):
             assert each in refused.verdict.message
     database = {"clusterRef": {"name": "mariadb"}}
     wrong = plane(infrastructure={"database": database, "publishedDatabaseEndpoint": "db"})
     assert delivery.address(ordered(order(cluster="edge-2"), wrong)) is None
-    refused = delivery.no_address(ordered(order(cluster="edge-2"), wrong))
+    refused = delivery.report_missing_address(ordered(order(cluster="edge-2"), wrong))
     assert (refused.verdict.reason, refused.verdict.requeue_after) == ("DeliveryError", 600)
 
 
@@ -602,7 +602,9 @@ TO = Address(host="h", port=1)
 
 
 DATA = {"host": "h", "port": "1", "database": "d", "username": "v-1", "password": "p1"}
-DELIVERED = Child.model_validate({"kind": SECRET, "metadata": manifests.delivered(ordered())["metadata"], "data": DATA})
+DELIVERED = Child.model_validate(
+    {"kind": SECRET, "metadata": manifests.delivered_secret_manifest(ordered())["metadata"], "data": DATA}
+)
 
 
 def deliver(live: Child | None, ca: str | None = None) -> Decision:
@@ -708,7 +710,7 @@ def teardown(scene: Scene, policy: str = "") -> RemovalDecision:
 def test_teardown_deletes_in_order_and_patches_the_policy_before_deleting_the_database() -> None:
     scene = Scene(ordered())
     scene.credential()
-    scene.put(manifests.delivered(scene.want))
+    scene.put(manifests.delivered_secret_manifest(scene.want))
     del scene.objects[ObjectKey.of(manifests.credentials(scene.want))]  # External Secrets' own; it goes with it
 
     def acts(removing: RemovalDecision) -> list[str]:
@@ -738,7 +740,7 @@ def test_teardown_leaves_foreign_objects_alone() -> None:
     scene = Scene(ordered())
     labels = manifests.database(scene.want)["metadata"]["labels"]
     scene.put({"kind": DATABASE, "metadata": {"name": "theirs", "namespace": "openstack", "labels": labels}})
-    delivered = manifests.delivered(scene.want)
+    delivered = manifests.delivered_secret_manifest(scene.want)
     another = {"uid": "another", "controller": True}
     scene.put({**delivered, "metadata": {**delivered["metadata"], "ownerReferences": [another]}})
     assert teardown(scene, "Delete") == RemovalDecision()

@@ -105,7 +105,7 @@ async def test_last_attempt_without_the_plane_leaves_time_to_delete_the_children
     async def check() -> None:
         ctx = await common.removal_context(context(MARIADB_DATABASE, over=None))
         await ctx.journal.record(common.REVOKE, is_revoked)
-        assert common.must_hurry(ctx, SimpleNamespace(left=0)) is hurries
+        assert common.must_skip_openbao(ctx, SimpleNamespace(left=0)) is hurries
 
     await run_attempt(attempt, check)
 
@@ -158,7 +158,7 @@ async def test_foreign_schema_is_reported_if_it_appears_before_or_during_the_rep
     ctx = database_context()
     await claims.claim(ctx.management, "openstack", claim(ctx.order), ctx.inputs.ref.workflow_id, {SCHEMA_KEY: "key"})
     session = SimpleNamespace(run=mock.AsyncMock(side_effect=[False, was_dropped, False]))
-    assert (await checks.ask_server(ctx, seen(), session, b"ann")).lost_key == "key"
+    assert (await checks.check_user_and_schema(ctx, seen(), session, b"ann")).lost_key == "key"
     assert bool((await read_claim(ctx, claim(ctx.order))).lost_at) is was_dropped
 
 

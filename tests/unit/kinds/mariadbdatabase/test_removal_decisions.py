@@ -38,22 +38,25 @@ COMPLETE = SCHEMA, synced(manifests.generator(WANTED)), FETCH, FETCHED
 def test_unclaimed_schema_is_dropped_only_for_an_order_that_has_used_it() -> None:
     used = {"roleName": "role"}
     assert (
-        removal.decide_fate(ORDER, inputs(status=used, deletionPolicy="Delete").order, None)
+        removal.decide_schema_disposition(ORDER, inputs(status=used, deletionPolicy="Delete").order, None)
         is SchemaDisposition.UNKEYED
     )
-    assert removal.decide_fate(ORDER, inputs(deletionPolicy="Delete").order, None) is SchemaDisposition.RELEASED
-    assert removal.decide_fate(ORDER, inputs(status=used).order, None) is SchemaDisposition.KEPT
+    assert (
+        removal.decide_schema_disposition(ORDER, inputs(deletionPolicy="Delete").order, None)
+        is SchemaDisposition.RELEASED
+    )
+    assert removal.decide_schema_disposition(ORDER, inputs(status=used).order, None) is SchemaDisposition.KEPT
 
 
 def test_schema_is_retained_although_its_child_is_already_being_deleted() -> None:
     state = seen(deleting(DROPPING))
     for removing in (
-        removal.decide_rescue(OWN, state),
+        removal.protect_schema_from_drop(OWN, state),
         removal.decide_children(removal.CHILDREN, WANTED.spec, OWN, WANTED.plane, state, SchemaDisposition.KEPT),
     ):
         assert [write.body for write in removing.writes] == [{"spec": {"cleanupPolicy": "Skip"}}]
     for other in (DROPPING, deleting(SCHEMA), foreign(deleting(DROPPING))):
-        assert not removal.decide_rescue(OWN, seen(other)).writes
+        assert not removal.protect_schema_from_drop(OWN, seen(other)).writes
 
 
 def test_claim_gets_a_key_only_from_a_new_order() -> None:
@@ -74,8 +77,8 @@ def test_schema_is_taken_by_another_claim_or_by_a_database_in_any_namespace() ->
     elsewhere = with_spec(
         with_meta(foreign(SCHEMA), namespace="other"), mariaDbRef={"name": "mariadb", "namespace": "openstack"}
     )
-    assert provision.taken_by(WANTED, seen(elsewhere))
-    assert provision.taken_by(WANTED, seen(claims={manifests.claim(WANTED): "another order"}))
+    assert provision.other_schema_owner(WANTED, seen(elsewhere))
+    assert provision.other_schema_owner(WANTED, seen(claims={manifests.claim(WANTED): "another order"}))
 
 
 def test_child_for_another_schema_is_an_earlier_orders_only_if_this_order_is_new() -> None:

@@ -52,7 +52,7 @@ async def test_step_that_becomes_obsolete_after_it_records_a_loss_creates_no_sch
     ctx.guard.check.side_effect = [None, StepObsolete("obsolete")]
     session = SimpleNamespace(run=AsyncMock(side_effect=[False, True, True]))
     with pytest.raises(StepObsolete):
-        await checks.ask_server(ctx, seen(), session, b"ann")
+        await checks.check_user_and_schema(ctx, seen(), session, b"ann")
     assert session.run.await_count == 2
 
 
@@ -185,7 +185,7 @@ async def test_late_removal_skips_openbao_unless_it_has_revoked(
 ) -> None:
     monkeypatch.setattr(common, "is_last_attempt", lambda: False)
     ctx = replace(without_plane(database_context()), journal=SimpleNamespace(result=lambda _: is_revoked))
-    assert common.must_hurry(ctx, SimpleNamespace(left=0.0)) is not is_revoked
+    assert common.must_skip_openbao(ctx, SimpleNamespace(left=0.0)) is not is_revoked
 
 
 @pytest.mark.parametrize("trace", ["", "role", "Database"])
@@ -228,6 +228,6 @@ async def test_missing_crd_does_not_prove_that_a_database_has_no_users() -> None
 async def test_revocation_is_skipped_only_without_a_plane_and_without_time() -> None:
     ctx = replace(database_context(), journal=SimpleNamespace(result=lambda _name: None))
     without_plane = replace(ctx, inputs=ctx.inputs.model_copy(update={"plane": None}))
-    assert common.must_hurry(without_plane, SimpleNamespace(left=0))
-    assert not common.must_hurry(without_plane, SimpleNamespace(left=600))
-    assert not common.must_hurry(ctx, SimpleNamespace(left=0))
+    assert common.must_skip_openbao(without_plane, SimpleNamespace(left=0))
+    assert not common.must_skip_openbao(without_plane, SimpleNamespace(left=600))
+    assert not common.must_skip_openbao(ctx, SimpleNamespace(left=0))

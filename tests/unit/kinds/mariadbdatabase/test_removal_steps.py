@@ -147,7 +147,7 @@ async def test_client_certificate_is_deleted_only_if_it_is_untrusted_and_cert_ma
 async def test_dropped_schema_is_created_again_only_under_the_orders_own_keyed_claim(obstacle: str) -> None:
     async def check(ctx: DatabaseContext) -> None:
         session.run = AsyncMock(side_effect=[False, obstacle != "foreign schema", True])
-        await checks.ask_server(ctx, seen(), session, b"ann")
+        await checks.check_user_and_schema(ctx, seen(), session, b"ann")
 
     ctx, session = with_order(database_context(), paused="paused" if obstacle == "paused" else ""), SimpleNamespace()
     holder = "another" if obstacle == "another holder" else ctx.inputs.ref.workflow_id
@@ -161,7 +161,7 @@ async def test_dropped_schema_is_created_again_only_under_the_orders_own_keyed_c
 async def test_user_that_has_lost_its_access_is_reported() -> None:
     ctx = database_context(status={"credentialsRefreshedAt": ""})
     assert (
-        await checks.ask_server(ctx, seen(), SimpleNamespace(run=AsyncMock(return_value=False)), b"ann")
+        await checks.check_user_and_schema(ctx, seen(), SimpleNamespace(run=AsyncMock(return_value=False)), b"ann")
     ).dropped_user
 
 

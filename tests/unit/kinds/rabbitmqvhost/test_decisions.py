@@ -12,9 +12,9 @@ from workflows.delivery.address import Address
 from workflows.delivery.secret import delivered_reference
 from workflows.rabbitmqvhost import delivery, topology
 from workflows.rabbitmqvhost.bus import BrokerReport
-from workflows.rabbitmqvhost.cluster import BrokerCluster, service_of
+from workflows.rabbitmqvhost.cluster import BrokerCluster, broker_address
 from workflows.rabbitmqvhost.users import UserGenerations, UserTerms
-from workflows.reconcile.observed import ObjectKey, Observed, child_of
+from workflows.reconcile.observed import ObjectKey, Observed, parse_child
 from workflows.reconcile.order import OrderRef
 
 NOW = datetime(2026, 6, 1, tzinfo=UTC)
@@ -32,8 +32,8 @@ def plane(endpoint=""):
 
 def bus(annotations=None, *, host=SERVICE.host, port="5672", names=(), config="", **spec):
     meta = {"name": "rabbitmq", "namespace": "openstack", "annotations": annotations or {}}
-    live = child_of(RABBITMQ_CLUSTER, {"metadata": meta, "spec": {**spec, "rabbitmq": {"additionalConfig": config}}})
-    return BrokerCluster(live, service_of(live, host, port), names)
+    live = parse_child(RABBITMQ_CLUSTER, {"metadata": meta, "spec": {**spec, "rabbitmq": {"additionalConfig": config}}})
+    return BrokerCluster(live, broker_address(live, host, port), names)
 
 
 MADE = topology.Topology(Manifests(topology.marks(ORDER, "uid"), plane()), "rabbitmq")
@@ -62,7 +62,7 @@ def test_names_labels_and_keys_follow_from_the_order():
         "rabbitmqClusterReference": {"name": "rabbitmq"},
     }
     assert delivery.LAYOUT.path.format(namespace="openstack", order="x") == "openstack/rabbitmq/openstack/x/credentials"
-    assert delivery.values(Address(host="::1", port=5672), "v", "u", "a/b,c@d", tls=False) == {
+    assert delivery.secret_values(Address(host="::1", port=5672), "v", "u", "a/b,c@d", tls=False) == {
         "transport_url": "rabbit://u:a%2Fb%2Cc%40d@[::1]:5672/v",
         **{"host": "::1", "port": "5672", "username": "u", "password": "a/b,c@d", "vhost": "v"},
     }
@@ -80,7 +80,9 @@ def test_names_labels_and_keys_follow_from_the_order():
     ],
 )
 def test_delivered_address_is_reachable_from_the_orders_cluster(order, endpoint, expected):
-    found = delivery.address(order, plane(endpoint), bus()) or delivery.no_address(order, plane(endpoint), bus())
+    found = delivery.address(order, plane(endpoint), bus()) or delivery.report_missing_address(
+        order, plane(endpoint), bus()
+    )
     assert getattr(found, "reason", str(found)) == expected
 
 
@@ -149,7 +151,9 @@ def users(made, *, declared=1, age=1, grace=None, interval="720h", others=(), lo
     """`made` are the generations with children. The live one is 2, and `age` days old."""
     kinds = {SECRET: MADE.secret, BROKER_USER: MADE.user, BROKER_PERMISSION: MADE.permission}
     bodies = [build(number) for kind, build in kinds.items() for number in made if (kind, number) not in lost]
-    children = {ObjectKey.of(each): child_of(each["kind"], {**each, "data": {"password": "eA=="}}) for each in bodies}
+    children = {
+        ObjectKey.of(each): parse_child(each["kind"], {**each, "data": {"password": "eA=="}}) for each in bodies
+    }
     previous = {} if grace is None else {"previous_generation": 1, "previous_delete_at": NOW + timedelta(hours=grace)}
     status = (
         CredentialStatus(generation=2, last_rotation=NOW - timedelta(days=age), **previous)

@@ -12,7 +12,7 @@ from tests.support import clock
 from tests.support.watcher.objects import Recorder, ref
 from watcher.index.orders import OrderIndex
 from watcher.queue.stuck import SEARCH_SECONDS, StuckRuns
-from watcher.standalone.server import SILENT_SECONDS, fallen_silent
+from watcher.standalone.server import SILENT_SECONDS, wait_until_unresponsive
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
@@ -51,7 +51,7 @@ class Server:
 @clock.virtual
 async def test_run_command_ends_only_after_two_minutes_in_which_its_temporal_has_not_answered():
     server = Server()
-    watching = asyncio.create_task(fallen_silent(server))
+    watching = asyncio.create_task(wait_until_unresponsive(server))
     for hangs, seconds in ((False, 600), (True, SILENT_SECONDS - 30), (False, 60), (True, SILENT_SECONDS - 10)):
         server.hangs = hangs
         await asyncio.sleep(seconds)

@@ -9,7 +9,7 @@ import pytest
 from tests.support.things import NOW, condition
 from workflows.mariadbdatabase.removal import DATABASES, FETCHES
 from workflows.rabbitmqvhost.topology import SECRETS, USERS
-from workflows.reconcile.observed import Observed, child_of
+from workflows.reconcile.observed import Observed, parse_child
 from workflows.reconcile.times import rfc3339
 
 JUST_NOW = NOW - timedelta(seconds=5)
@@ -19,7 +19,7 @@ LONG_AGO = NOW - timedelta(minutes=10)
 def is_woken(children, *conditions, resync=False, **meta):
     raw = {"metadata": {"name": "child", **meta}, "status": {"conditions": conditions}}
     seen = Observed(now=NOW, resync_at=NOW if resync else None)
-    return bool(children.controller.wake(child_of(children.resource, raw), seen, removing=False))
+    return bool(children.controller.wake(parse_child(children.resource, raw), seen, removing=False))
 
 
 @pytest.mark.parametrize("children", [USERS, DATABASES, FETCHES], ids=lambda each: each.resource.kind)

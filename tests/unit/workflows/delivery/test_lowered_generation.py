@@ -12,7 +12,7 @@ from tests.support.decisions.tenants import MINIMAL, children
 from tests.support.tenants import USER
 from workflows.api.kinds import KORC_USER, SECRET
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
-from workflows.keystone.manifests import managed
+from workflows.keystone.manifests import managed_manifest
 from workflows.keystoneuser import schedule
 from workflows.logins import passwords
 from workflows.reconcile.observed import reference
@@ -39,7 +39,7 @@ def test_password_keeps_its_generation_when_the_declared_one_is_lowered(lost: st
     secret = made.name(f"{passwords.STEM}5")
     live.put(passwords.secret(made, 5), data={"password": "p"})
     if lost != "user":
-        user = managed(made, KORC_USER, "user", {"passwordRef": secret})
+        user = managed_manifest(made, KORC_USER, "user", {"passwordRef": secret})
         live.put(user, *DONE, id_="u", resource={"appliedPasswordRef": secret})
     status = KeystoneUserStatus(password_generation=None if lost == "status" else 5)
     delivered = reference(SECRET, "team-a", "delivered")

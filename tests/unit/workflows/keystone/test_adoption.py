@@ -54,7 +54,7 @@ from workflows.children.state import ChildState, Phase
 from workflows.keystone import ids, legacy, manifests, waking
 from workflows.keystone.provision import adoption, drift
 from workflows.keystone.provision.probing import ManagedResource, MessageParts
-from workflows.keystone.provision.provisioning import decide_probed
+from workflows.keystone.provision.provisioning import decide_managed_resource
 from workflows.reconcile.decision import WriteOperation
 from workflows.reconcile.observed import Body
 
@@ -70,8 +70,8 @@ PROBE = [(WriteOperation.CREATE, "child-probe")]
 
 def probed(kind: Kind = KORC_USER, resource: Body | None = None, **more: Any) -> ManagedResource:
     return ManagedResource(
-        child=manifests.managed(CHILDREN, kind, "child", {"name": "ann", **(resource or {})}),
-        probe=manifests.imported(CHILDREN, kind, "child-probe", {"name": "ann"}),
+        child=manifests.managed_manifest(CHILDREN, kind, "child", {"name": "ann", **(resource or {})}),
+        probe=manifests.import_manifest(CHILDREN, kind, "child-probe", {"name": "ann"}),
         claim="claim",
         marks=MARKS,
         wording=MessageParts(named="ann", where="Keystone"),
@@ -80,7 +80,7 @@ def probed(kind: Kind = KORC_USER, resource: Body | None = None, **more: Any) ->
 
 
 def decide(wanted: ManagedResource, *children: Child, **more: Any) -> ChildState:
-    return decide_probed(ORDER, wanted, seen(*children, **more))
+    return decide_managed_resource(ORDER, wanted, seen(*children, **more))
 
 
 def probe_for(wanted: ManagedResource, child: Child) -> Child:
@@ -112,13 +112,13 @@ def test_service_records_that_adopt_was_turned_off() -> None:
 
 
 def test_only_a_resource_that_never_had_its_real_name_counts_as_unused() -> None:
-    assert adoption.never_named(unreported(NAMELESS_USER))
-    assert adoption.never_named(found(NAMELESS_USER, name=NAMELESS_USER.metadata.name))
-    assert not adoption.never_named(found(PROJECT, name=PROJECT.metadata.name))
+    assert adoption.never_had_real_name(unreported(NAMELESS_USER))
+    assert adoption.never_had_real_name(found(NAMELESS_USER, name=NAMELESS_USER.metadata.name))
+    assert not adoption.never_had_real_name(found(PROJECT, name=PROJECT.metadata.name))
     assert adoption.awaits_real_name(NAMELESS_USER)
     assert not adoption.awaits_real_name(unreported(INTERIM_USER))
     assert not adoption.renamed_to(USER, probed().child, INTERIM_USER)
-    assert not adoption.finds_only_own(managed(KORC_APPLICATION_CREDENTIAL, "child", name="c5c3-new-1"))
+    assert not adoption.can_adopt_only_own(managed(KORC_APPLICATION_CREDENTIAL, "child", name="c5c3-new-1"))
 
 
 def test_another_id_is_foreign_only_if_korc_could_have_adopted_it() -> None:
@@ -137,9 +137,9 @@ def test_status_keeps_the_id_of_the_orders_own_resource() -> None:
 
 def test_child_for_another_name_is_an_earlier_orders_unless_the_status_has_its_id() -> None:
     other = declaring(USER, name="bob")
-    assert not adoption.other_identity(other, probed().child, {KORC_USER: ID})
-    assert adoption.other_identity(other, probed().child, {KORC_USER: OTHER_ID})
-    assert adoption.other_identity(unreported(other), probed().child, {KORC_USER: ""})
+    assert not adoption.describe_other_identity(other, probed().child, {KORC_USER: ID})
+    assert adoption.describe_other_identity(other, probed().child, {KORC_USER: OTHER_ID})
+    assert adoption.describe_other_identity(unreported(other), probed().child, {KORC_USER: ""})
 
 
 def test_child_that_an_earlier_order_began_is_named_only_after_the_claim() -> None:
@@ -278,7 +278,7 @@ def test_description_comes_from_the_order_or_else_stays() -> None:
     assert (WriteOperation.APPLY, "child") in writes(
         decide(wanted, described, found(probe_for(wanted, described), description="manual"))
     )
-    assert not adoption.changed_by_hand(USER, found(USER, description="manual"))
+    assert not adoption.manual_project_changes(USER, found(USER, description="manual"))
 
 
 def test_child_that_cannot_adopt_anything_new_is_updated_without_a_probe() -> None:

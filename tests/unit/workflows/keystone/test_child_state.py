@@ -4,7 +4,7 @@ import pytest
 
 from workflows.api.kinds import KORC_PROJECT, KORC_USER
 from workflows.keystone.child import state_of
-from workflows.reconcile.observed import child_of
+from workflows.reconcile.observed import parse_child
 
 
 @pytest.mark.parametrize(
@@ -20,4 +20,4 @@ def test_ldap_hint_appears_only_for_a_forbidden_user_creation(kind, id_, code, n
     message = f"Expected HTTP response code [201] when accessing [POST https://keystone/v3], but got {code} instead"
     condition = {"type": "Progressing", "status": "True", "reason": "TransientError", "message": message}
     raw = {"metadata": {"name": "a", "namespace": "b"}, "status": {"id": id_, "conditions": [condition]}}
-    assert ("LDAP" in state_of(child_of(kind, raw)).message) == names_ldap
+    assert ("LDAP" in state_of(parse_child(kind, raw)).message) == names_ldap

@@ -25,15 +25,15 @@ from workflows.keystone.korc import (
     CLEARINGS,
     UNLATCHED_AT,
     ImportResult,
-    classify,
+    classify_error,
     classify_wait,
+    is_forced_retry_due,
+    is_import_stalled,
     latest_message,
     read_probe,
     reported_at,
-    stalled,
+    stopped_on_transient_error,
     terminal_error,
-    transport_latched,
-    unlatch_due,
     up_to_date,
 )
 from workflows.reconcile.observed import Observed
@@ -141,14 +141,14 @@ def test_import_counts_as_stalled_after_waiting_two_minutes_for_its_resource(
     status: str, message: str, age: int, expected: bool
 ) -> None:
     since = NOW - timedelta(seconds=age)
-    assert stalled(korc(condition("Available", status, "Progressing", message, since=since)), NOW) is expected
+    assert is_import_stalled(korc(condition("Available", status, "Progressing", message, since=since)), NOW) is expected
 
 
 @pytest.mark.row("K01")
 def test_import_without_a_timed_condition_never_counts_as_stalled() -> None:
-    assert not stalled(korc(), NOW)
+    assert not is_import_stalled(korc(), NOW)
     silent = {"type": "Available", "status": "False", "message": PENDING}
-    assert not stalled(korc(silent), NOW), "without a time there is no age"
+    assert not is_import_stalled(korc(silent), NOW), "without a time there is no age"
 
 
 def test_message_of_progressing_is_preferred_to_that_of_available() -> None:
@@ -176,16 +176,16 @@ CLASSES = [
 @pytest.mark.row("K02")
 @pytest.mark.parametrize(("message", "reason"), CLASSES)
 def test_each_known_error_text_maps_to_its_reason(message: str, reason: str) -> None:
-    assert classify(message) == reason
-    assert classify(f"before: {message}, after") == reason
+    assert classify_error(message) == reason
+    assert classify_error(f"before: {message}, after") == reason
 
 
 @pytest.mark.row("K02")
 @pytest.mark.parametrize("upper", range(len(CLASSES)))
 def test_message_that_matches_two_error_patterns_gets_the_reason_of_the_first(upper: int) -> None:
     for lower in range(upper + 1, len(CLASSES)):
-        assert classify(f"{CLASSES[lower][0]} {CLASSES[upper][0]}") == CLASSES[upper][1]
-        assert classify(f"{CLASSES[upper][0]} {CLASSES[lower][0]}") == CLASSES[upper][1]
+        assert classify_error(f"{CLASSES[lower][0]} {CLASSES[upper][0]}") == CLASSES[upper][1]
+        assert classify_error(f"{CLASSES[upper][0]} {CLASSES[lower][0]}") == CLASSES[upper][1]
 
 
 @pytest.mark.row("K02")
@@ -203,7 +203,7 @@ def test_message_that_matches_two_error_patterns_gets_the_reason_of_the_first(up
     ],
 )
 def test_unknown_error_text_has_no_reason(message: str) -> None:
-    assert classify(message) is None
+    assert classify_error(message) is None
 
 
 @pytest.mark.row("K02")
@@ -287,7 +287,7 @@ def test_no_error_gets_a_specific_reason_on_a_managed_plane() -> None:
 def test_terminal_korc_error_counts_as_retryable_unless_keystone_rejected_the_request(
     conditions: tuple[dict[str, Any], ...], expected: bool
 ) -> None:
-    assert transport_latched(korc(*conditions)) is expected
+    assert stopped_on_transient_error(korc(*conditions)) is expected
 
 
 def offset_of(uid: str) -> float:
@@ -305,8 +305,8 @@ def test_terminal_error_may_be_cleared_again_after_30_seconds_plus_the_childs_ji
     assert 31 < pause < 59
     for age, due in ((0, False), (30.5, False), (pause - 0.1, False), (pause + 0.1, True), (3600, True)):
         stamp = NOW - timedelta(seconds=age)
-        assert unlatch_due(stamped(stamp.isoformat()), Observed(now=NOW)) is due, age
-        assert unlatch_due(stamped(stamp.isoformat().replace("+00:00", "Z")), Observed(now=NOW)) is due, age
+        assert is_forced_retry_due(stamped(stamp.isoformat()), Observed(now=NOW)) is due, age
+        assert is_forced_retry_due(stamped(stamp.isoformat().replace("+00:00", "Z")), Observed(now=NOW)) is due, age
 
 
 @pytest.mark.parametrize(
@@ -323,11 +323,11 @@ def test_terminal_error_may_be_cleared_again_after_30_seconds_plus_the_childs_ji
 )
 def test_terminal_error_may_be_cleared_if_its_last_clearing_time_is_empty_invalid_or_future(text: str) -> None:
     """Absent, unparsable (RFC 3339 has a zone), or in the future."""
-    assert unlatch_due(stamped(text), Observed(now=NOW))
+    assert is_forced_retry_due(stamped(text), Observed(now=NOW))
 
 
 def test_terminal_error_that_was_never_cleared_before_may_be_cleared_at_once() -> None:
-    assert unlatch_due(korc(*stopped()), Observed(now=NOW))
+    assert is_forced_retry_due(korc(*stopped()), Observed(now=NOW))
 
 
 def test_pause_between_clearings_of_a_terminal_error_differs_per_child() -> None:
@@ -336,7 +336,7 @@ def test_pause_between_clearings_of_a_terminal_error_differs_per_child() -> None
         for age, due in ((pause - 0.1, False), (pause + 0.1, True)):
             child = stamped((NOW - timedelta(seconds=age)).isoformat())
             child = child.model_copy(update={"metadata": child.metadata.model_copy(update={"uid": uid})})
-            assert unlatch_due(child, Observed(now=NOW)) is due, (uid, age)
+            assert is_forced_retry_due(child, Observed(now=NOW)) is due, (uid, age)
     assert len({round(offset_of(uid)) for uid in ("a", "b", "c")}) == 3
 
 

@@ -41,8 +41,8 @@ from workflows.reconcile.decision import WriteOperation
 from workflows.reconcile.observed import reference_to
 
 LOOKUP = Lookup(
-    probes=[manifests.imported(CHILDREN, KORC_USER, "probe", {"name": "ann"})],
-    proof=manifests.imported(CHILDREN, KORC_DOMAIN, "proof", {"name": "Default"}),
+    probes=[manifests.import_manifest(CHILDREN, KORC_USER, "probe", {"name": "ann"})],
+    proof=manifests.import_manifest(CHILDREN, KORC_DOMAIN, "proof", {"name": "Default"}),
     marks=MARKS,
     message="",
 )
@@ -134,5 +134,5 @@ def test_resync_does_not_inspect_a_foreign_child() -> None:
 
 def test_resync_does_not_trust_a_foreign_probe() -> None:
     probe = imported(KORC_PROJECT, "probe", name="shop")
-    assert probes._until_reported([reference_to(probe)], CHILDREN, seen(probe)) is None
-    assert probes._until_reported([reference_to(probe)], CHILDREN, seen(foreign(probe))).failure
+    assert probes._wait_for_imports([reference_to(probe)], CHILDREN, seen(probe)) is None
+    assert probes._wait_for_imports([reference_to(probe)], CHILDREN, seen(foreign(probe))).failure

@@ -103,7 +103,7 @@ def record_of(child: Child) -> Child:
 
 def confirm(child: Child, *children: Child, **more: Any) -> ChildState:
     revoking = revocation.Revocation(child.kind, record_of(child), MARKS)
-    return confirmation.decide_gone(revoking, PLANE, seen(*children, **more))
+    return confirmation.confirm_revocation(revoking, PLANE, seen(*children, **more))
 
 
 def test_deleted_import_takes_only_the_orders_own_dependents_along() -> None:
@@ -163,8 +163,8 @@ def test_assignment_is_recreated_only_if_its_own_role_has_another_id() -> None:
 def test_assignment_is_not_created_while_its_import_is_deleted() -> None:
     state = ChildState(phase=Phase.WAITING, child=deleting(reporting(ROLE, NOT_FOUND)))
     bodies = reference_to(ROLE), reference_to(ASSIGNMENT)
-    assert role_assignment.repeat_if_lost(state, *bodies, MARKS, seen()) == state
-    assert role_assignment.repeat_if_lost(state, *bodies, MARKS, seen(ASSIGNMENT)) is None
+    assert role_assignment.recreate_import_if_lost(state, *bodies, MARKS, seen()) == state
+    assert role_assignment.recreate_import_if_lost(state, *bodies, MARKS, seen(ASSIGNMENT)) is None
 
 
 def test_user_that_another_order_shares_is_detached_before_its_child_is_deleted() -> None:
@@ -222,7 +222,9 @@ def test_revocation_imports_the_project_by_id_unless_its_object_is_usable() -> N
 
 def test_revocation_imports_the_role_by_id_once_its_own_import_is_gone() -> None:
     def substitutes(state: Observed, of: Child = ASSIGNMENT) -> Body:
-        return confirmation.substitutes(revocation.Revocation(of.kind, record_of(of), MARKS), PLANE.cred_ref, state)
+        return confirmation.substitute_imports(
+            revocation.Revocation(of.kind, record_of(of), MARKS), PLANE.cred_ref, state
+        )
 
     gone = seen(absent={key(ROLE)})
     assert substitutes(seen(ROLE, live(substitutes(gone)["roleRef"])))
@@ -273,8 +275,8 @@ def test_credential_is_detached_only_if_the_admin_may_not_delete_it_and_its_user
     assert not remove(detached(forbidden)).writes
     assert not remove(forbidden, keeps=(USER,)).writes
     assert not remove(reporting(credential, retrying("but got 403", generation=2))).writes
-    assert not users_login.admin_refused(with_spec(forbidden, cloudCredentialsRef=AS_USER))
-    assert not users_login.admin_refused(reporting(USER, FORBIDDEN))
+    assert not users_login.was_admin_denied(with_spec(forbidden, cloudCredentialsRef=AS_USER))
+    assert not users_login.was_admin_denied(reporting(USER, FORBIDDEN))
 
 
 def test_users_password_deletes_a_credential_until_keystone_rejects_it() -> None:
@@ -289,29 +291,29 @@ def test_users_password_deletes_a_credential_until_keystone_rejects_it() -> None
 
 def test_each_version_of_the_users_password_is_tried_once() -> None:
     credential = reporting(CREDENTIAL, FORBIDDEN)
-    (switch,) = users_login.login_to_delete(credential, MARKS, PLANE, seen(LOGIN))
+    (switch,) = users_login.choose_deletion_credential(credential, MARKS, PLANE, seen(LOGIN))
     tried = annotated(credential, switch.body["metadata"]["annotations"])
     for state in (seen(LOGIN), seen()):
-        assert not users_login.login_to_delete(tried, MARKS, PLANE, state)
+        assert not users_login.choose_deletion_credential(tried, MARKS, PLANE, state)
     for login in (deleting(LOGIN), with_data(LOGIN, {})):
-        assert not users_login.login_to_delete(credential, MARKS, PLANE, seen(login))
+        assert not users_login.choose_deletion_credential(credential, MARKS, PLANE, seen(login))
 
 
 @pytest.mark.parametrize("message", ["found more than one matching", "Could not find role assignment"])
 def test_inherited_role_blocks_only_a_deleted_assignment(message: str) -> None:
-    assert inherited_role.blocks(deleting(reporting(ASSIGNMENT, retrying(message))))
-    assert not inherited_role.blocks(reporting(ASSIGNMENT, retrying(message)))
-    assert not inherited_role.blocks(deleting(reporting(USER, retrying(message))))
+    assert inherited_role.blocks_deletion(deleting(reporting(ASSIGNMENT, retrying(message))))
+    assert not inherited_role.blocks_deletion(reporting(ASSIGNMENT, retrying(message)))
+    assert not inherited_role.blocks_deletion(deleting(reporting(USER, retrying(message))))
 
 
 def test_service_is_detached_if_korc_cannot_search_for_its_endpoints() -> None:
     service = managed(KORC_SERVICE, "service", name="glance")
-    stuck = shared_service.decide_unshared(reporting(service, REJECTED), MARKS, PLANE, seen())
+    stuck = shared_service.decide_service_deletion(reporting(service, REJECTED), MARKS, PLANE, seen())
     assert writes(stuck) == [(WriteOperation.DETACH, "service")]
-    busy = shared_service.decide_unshared(reporting(service, retrying()), MARKS, PLANE, seen())
+    busy = shared_service.decide_service_deletion(reporting(service, retrying()), MARKS, PLANE, seen())
     assert writes(busy) == [(WriteOperation.CREATE, "service-search-probe")]
     for unused in (deleting(service), declaring(service, name="c5c3-new-1"), found(service, name="c5c3-new-1")):
-        assert not shared_service.is_probed(unused)
+        assert not shared_service.needs_endpoint_probe(unused)
 
 
 def test_only_the_orders_own_secret_is_deleted_ahead_of_its_consumers() -> None:

@@ -191,31 +191,31 @@ def unnamed(body: Body) -> Body:
 
 
 def test_service_gets_its_real_name_once_it_exists_and_the_name_is_free() -> None:
-    live, service = Live(), manifests.entry(Live().reg, CATALOG).service
-    live.claims[manifests.entry(live.reg, CATALOG).claim] = live.me
-    live.put(manifests.entry(live.reg, CATALOG).probe, *ABSENT)
+    live, service = Live(), manifests.catalog_manifests(Live().reg, CATALOG).service
+    live.claims[manifests.catalog_manifests(live.reg, CATALOG).claim] = live.me
+    live.put(manifests.catalog_manifests(live.reg, CATALOG).probe, *ABSENT)
     create = catalog_of(live).writes[0]
     assert create.body["spec"]["resource"] == {"type": "image", "enabled": True, "name": f"c5c3-new-{live.seen.uid}"}
-    live.drop(manifests.entry(live.reg, CATALOG).probe)
+    live.drop(manifests.catalog_manifests(live.reg, CATALOG).probe)
     live.put(unnamed(service))
     assert does(catalog_of(live)) == [], "K-ORC is at it"
     live.put(unnamed(service), *DONE, id_="s-1", resource={"name": "c5c3-new-former-uid"})
     assert does(catalog_of(live)) == [(WriteOperation.CREATE, *SERVICE_PROBE)], (
         "no endpoint yet: clients find it by its type"
     )
-    live.put(manifests.entry(live.reg, CATALOG).probe, *ABSENT, age=timedelta(0))
+    live.put(manifests.catalog_manifests(live.reg, CATALOG).probe, *ABSENT, age=timedelta(0))
     decision = catalog_of(live)
     assert does(decision) == [(WriteOperation.APPLY, *SERVICE)], "endpoints follow once the rename is done"
     assert decision.writes[0].body["spec"]["resource"]["name"] == "images"
     assert decision.writes[0].body["metadata"]["annotations"] == {KEYSTONE_ID: "s-1"}
-    live.put(manifests.entry(live.reg, CATALOG).probe, *DONE, id_="theirs", age=timedelta(0))
+    live.put(manifests.catalog_manifests(live.reg, CATALOG).probe, *DONE, id_="theirs", age=timedelta(0))
     decision = catalog_of(live)
     assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(WriteOperation.DELETE, *SERVICE)])
 
 
 @pytest.mark.parametrize("annotated", [True, False])
 def test_service_whose_keystone_id_changed_is_a_collision_unless_adopt_is_set(annotated: bool) -> None:
-    live, service = Live(), manifests.entry(Live().reg, CATALOG).service
+    live, service = Live(), manifests.catalog_manifests(Live().reg, CATALOG).service
     live.ids = {} if annotated else {KORC_SERVICE: "s-1"}
     marked: dict[str, str | None] = {KEYSTONE_ID: "s-1"} if annotated else {}
     live.put(service, *DONE, id_="s-2", annotations=marked, recorded=False)

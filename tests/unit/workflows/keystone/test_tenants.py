@@ -26,12 +26,12 @@ from workflows.api.rotation import Schedule
 from workflows.delivery import backup
 from workflows.keystoneapplicationcredential import decide as credential
 from workflows.keystoneroleassignment import manifests as assignment
-from workflows.keystoneroleassignment.refusals import check_consent
+from workflows.keystoneroleassignment.refusals import check_role_and_group_allowed
 from workflows.keystoneservice.accounts import rotation
 from workflows.keystoneuser import manifests as user
 from workflows.keystoneuser.decide import UserOrder, decide
 from workflows.logins import clouds, passwords
-from workflows.logins.delivery import not_published
+from workflows.logins.delivery import describe_unreachable_keystone
 from workflows.logins.restriction import RestrictionImports
 from workflows.reconcile.decision import WriteOperation
 from workflows.reconcile.observed import Body, ObjectKey, Observed
@@ -67,7 +67,7 @@ def test_children_have_the_expected_names_labels_and_bodies(cluster: str) -> Non
         roleRef=name(ROLE, "role"), userRef=name(USER, "user"), projectRef=name(PROJECT, "project")
     )
     check(assignment.assignment(children(ROLE, cluster), member), ROLE, "assignment", expected)
-    series = credential.series(inputs(CREDENTIAL, cluster), children(CREDENTIAL, cluster), member, ())
+    series = credential.credential_terms(inputs(CREDENTIAL, cluster), children(CREDENTIAL, cluster), member, ())
     seen = Observed(
         uid="uid-1",
         now=NOW,
@@ -154,7 +154,7 @@ def test_the_auth_url_depends_on_the_cluster(keystone: Body, at_home: str, on_ed
 
 @pytest.mark.row("U20")
 def test_message_for_an_unpublished_keystone_names_both_plane_fields() -> None:
-    message = not_published("openstack/cp", inputs(USER, "edge-1").ref.location)
+    message = describe_unreachable_keystone("openstack/cp", inputs(USER, "edge-1").ref.location)
     for part in (
         "spec.services.keystone.publicEndpoint",
         "gateway.hostname",
@@ -183,7 +183,7 @@ def test_role_is_allowed_only_by_the_assignment_for_the_orders_namespace_and_clu
         )
     ]
     order = inputs(ROLE, cluster, role="member").model_copy(update={"plane": plane_with(namespaceAssignments=entries)})
-    assert (check_consent(order) is None) == (roles == ["reader", "member"])
+    assert (check_role_and_group_allowed(order) is None) == (roles == ["reader", "member"])
 
 
 @pytest.mark.row("U13")

@@ -256,15 +256,17 @@ def test_credentials_are_revoked_and_confirmed_without_the_users_password() -> N
 def test_undo_overrides_a_pause_only_for_an_order_that_was_complete() -> None:
     paused = tenant_order(paused=True)
     not_ready = Condition(type="Ready", status="False")
-    assert decide.intact(LOCKOUT, decide.Tenant(orders=(replace(paused, conditions=(*paused.conditions, not_ready)),)))
-    assert not decide.intact(UNDO, decide.Tenant(orders=(paused,)))
+    assert decide.complete_paused_orders(
+        LOCKOUT, decide.Tenant(orders=(replace(paused, conditions=(*paused.conditions, not_ready)),))
+    )
+    assert not decide.complete_paused_orders(UNDO, decide.Tenant(orders=(paused,)))
     for other in (tenant_order(), tenant_order("False", paused=True), replace(paused, conditions=())):
-        assert not decide.intact(LOCKOUT, decide.Tenant(orders=(other,)))
+        assert not decide.complete_paused_orders(LOCKOUT, decide.Tenant(orders=(other,)))
 
 
 def test_access_is_not_reported_as_taken_while_an_order_may_still_write() -> None:
     def phase(age: float, **tenant: Any) -> LockoutPhase:
-        return decide.after_taking(report(LockoutPhase.TAKING, age), [], decide.Tenant(**tenant), NOW).phase
+        return decide.report_after_revoking(report(LockoutPhase.TAKING, age), [], decide.Tenant(**tenant), NOW).phase
 
     assert phase(0, orders=(tenant_order(),)) is phase(0, unread="timeout") is LockoutPhase.TAKING
     assert phase(60, orders=(tenant_order(),), read_at=ago(50)) is LockoutPhase.TAKING
@@ -272,14 +274,14 @@ def test_access_is_not_reported_as_taken_while_an_order_may_still_write() -> Non
 
 
 def test_lockout_stays_closed_without_a_plane() -> None:
-    assert decide.without_plane(LOCKOUT, report(LockoutPhase.TAKING), NOW).phase is LockoutPhase.TAKEN
-    assert decide.without_plane(UNDO, report(LockoutPhase.RESTORING), NOW).phase is LockoutPhase.RESTORED
+    assert decide.report_without_plane(LOCKOUT, report(LockoutPhase.TAKING), NOW).phase is LockoutPhase.TAKEN
+    assert decide.report_without_plane(UNDO, report(LockoutPhase.RESTORING), NOW).phase is LockoutPhase.RESTORED
 
 
 def test_passes_continue_until_the_access_is_taken_without_an_error() -> None:
-    assert decide.pause(report(LockoutPhase.TAKEN), NOW) is None
-    assert decide.pause(report(LockoutPhase.TAKEN, trouble="timeout"), NOW)
-    assert decide.pause(report(LockoutPhase.TAKING), NOW)
+    assert decide.seconds_until_next_pass(report(LockoutPhase.TAKEN), NOW) is None
+    assert decide.seconds_until_next_pass(report(LockoutPhase.TAKEN, trouble="timeout"), NOW)
+    assert decide.seconds_until_next_pass(report(LockoutPhase.TAKING), NOW)
     assert not decide.is_expired(report(LockoutPhase.RESTORED), NOW)
 
 
@@ -299,14 +301,14 @@ def test_order_that_never_reports_the_lockout_is_listed_and_does_not_reopen_it()
     old = tenant_order()
     new = replace(old, meta=old.meta.model_copy(update={"creation_timestamp": NOW}))
     tenant = decide.Tenant(orders=(old, new))
-    assert len(decide.after_taking(report(LockoutPhase.TAKING, 10), [], tenant, NOW).accesses) == 2
-    assert len(decide.after_taking(report(LockoutPhase.TAKING, 60), [], tenant, NOW).accesses) == 1
-    assert decide.after_taking(report(LockoutPhase.TAKEN), [], tenant, NOW).phase is LockoutPhase.TAKEN
+    assert len(decide.report_after_revoking(report(LockoutPhase.TAKING, 10), [], tenant, NOW).accesses) == 2
+    assert len(decide.report_after_revoking(report(LockoutPhase.TAKING, 60), [], tenant, NOW).accesses) == 1
+    assert decide.report_after_revoking(report(LockoutPhase.TAKEN), [], tenant, NOW).phase is LockoutPhase.TAKEN
 
 
 def test_undo_waits_only_for_orders_that_can_restore_their_access() -> None:
     def waits(*orders: decide.TenantOrder, undo: Lockout = UNDO, unread: str = "") -> bool:
-        after = decide.after_restoring(undo, report(LockoutPhase.RESTORING), decide.Tenant(orders, unread), NOW)
+        after = decide.report_after_restoring(undo, report(LockoutPhase.RESTORING), decide.Tenant(orders, unread), NOW)
         return after.phase is LockoutPhase.RESTORING
 
     waiting, paused = tenant_order("False"), tenant_order("False", paused=True)
@@ -330,8 +332,10 @@ def test_repeated_lockout_skips_the_write_to_the_spec_only_for_a_latched_child()
 
 
 def phase_of_undo(before: decide.TenantOrder, after: decide.TenantOrder, age: float = 120) -> LockoutPhase:
-    undo = UNDO.model_copy(update={"unready": decide.unready(LOCKOUT, decide.Tenant(orders=(before,)))})
-    return decide.after_restoring(undo, report(LockoutPhase.RESTORING, age), decide.Tenant(orders=(after,)), NOW).phase
+    undo = UNDO.model_copy(update={"unready": decide.preexisting_faults(LOCKOUT, decide.Tenant(orders=(before,)))})
+    return decide.report_after_restoring(
+        undo, report(LockoutPhase.RESTORING, age), decide.Tenant(orders=(after,)), NOW
+    ).phase
 
 
 def test_undo_excuses_only_the_fault_from_before_the_lockout() -> None:

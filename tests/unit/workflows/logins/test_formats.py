@@ -20,7 +20,7 @@ BOTH = LoginSecretSpec(formats=("Env", "CloudConf"))
 @given(TEXTS)
 @example(ODD)
 def test_password_login_round_trips_through_cloud_conf_and_env_formats(text):
-    keys = formats.additional(CLOUD, clouds.password_login(CLOUD, text, text, text, text), BOTH, "")
+    keys = formats.additional_secret_values(CLOUD, clouds.password_login(CLOUD, text, text, text, text), BOTH, "")
     options = ("username", "password", "user-domain-name", "tenant-name", "tenant-domain-name")
     assert gcfg(keys.pop("cloud.conf")) == {
         **dict.fromkeys(options, text),
@@ -35,7 +35,7 @@ def test_password_login_round_trips_through_cloud_conf_and_env_formats(text):
 
 
 def test_an_application_credential_names_the_ca_where_cloud_provider_openstack_mounts_it():
-    keys = formats.additional(CLOUD, clouds.credential_login(CLOUD, "id", ODD), BOTH, "the CA")
+    keys = formats.additional_secret_values(CLOUD, clouds.credential_login(CLOUD, "id", ODD), BOTH, "the CA")
     options = gcfg(keys["cloud.conf"])
     assert (options["application-credential-id"], options["application-credential-secret"]) == ("id", ODD)
     assert (options["ca-file"], keys["cacert"]) == ("/etc/config/cacert", "the CA")

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from tests.support import clock
-from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.concurrency import run_concurrently
 from workflows.run.failures import OrderChanged, StepFailed
 
 
@@ -27,7 +27,7 @@ async def failing(error: Exception, log: list[str], *, after: float = 0) -> str:
 @clock.virtual
 async def test_parallel_steps_return_their_results_in_the_order_they_were_given() -> None:
     log: list[str] = []
-    assert await side_by_side(answering("a", log, after=0.02), answering("b", log)) == ["a", "b"]
+    assert await run_concurrently(answering("a", log, after=0.02), answering("b", log)) == ["a", "b"]
     assert log == ["b", "a"], "at the same time"
 
 
@@ -38,7 +38,9 @@ async def test_failure_of_a_step_is_raised_only_after_the_parallel_step_has_fini
     log: list[str] = []
     delays = [0.02 if slow == which else 0 for which in (0, 1)]
     with pytest.raises(OrderChanged):
-        await side_by_side(failing(OrderChanged("moved"), log, after=delays[0]), answering("b", log, after=delays[1]))
+        await run_concurrently(
+            failing(OrderChanged("moved"), log, after=delays[0]), answering("b", log, after=delays[1])
+        )
     assert sorted(log) == ["b", "moved"]
 
 
@@ -46,4 +48,4 @@ async def test_failure_of_a_step_is_raised_only_after_the_parallel_step_has_fini
 async def test_first_steps_failure_is_raised_if_both_parallel_steps_fail() -> None:
     log: list[str] = []
     with pytest.raises(StepFailed, match="one"):
-        await side_by_side(failing(StepFailed("one"), log, after=0.02), failing(OrderChanged("two"), log))
+        await run_concurrently(failing(StepFailed("one"), log, after=0.02), failing(OrderChanged("two"), log))

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from workflows.reconcile.conditions import changes
+from workflows.reconcile.conditions import compute_status_patch
 from workflows.reconcile.verdict import MESSAGE_LIMIT, Verdict, cut
 
 NOW = datetime(2026, 11, 30, 12, 0, 0, 123456, tzinfo=UTC)
@@ -33,14 +33,14 @@ def of(status: dict[str, Any], type_: str) -> dict[str, Any]:
 
 
 def settled(**about: Any) -> dict[str, Any]:
-    status = written(changes({}, 2, TYPES, (verdict(**about),), FIELDS, "", NOW))
+    status = written(compute_status_patch({}, 2, TYPES, (verdict(**about),), FIELDS, "", NOW))
     for each in status["conditions"]:
         each["lastTransitionTime"] = THEN
     return status
 
 
 def test_first_status_has_generation_fields_and_conditions() -> None:
-    status = written(changes({}, 2, TYPES, (verdict(),), FIELDS, "", NOW))
+    status = written(compute_status_patch({}, 2, TYPES, (verdict(),), FIELDS, "", NOW))
     assert status == {
         "observedGeneration": 2,
         **FIELDS,
@@ -66,19 +66,21 @@ def test_first_status_has_generation_fields_and_conditions() -> None:
 
 
 def test_unchanged_status_is_not_written() -> None:
-    assert changes(settled(), 2, TYPES, (verdict(),), FIELDS, "", NOW) is None
-    assert changes(settled(status=False), 2, TYPES, (verdict(status=False),), FIELDS, "", NOW) is None
+    assert compute_status_patch(settled(), 2, TYPES, (verdict(),), FIELDS, "", NOW) is None
+    assert compute_status_patch(settled(status=False), 2, TYPES, (verdict(status=False),), FIELDS, "", NOW) is None
 
 
 def test_new_message_keeps_the_transition_time() -> None:
-    status = written(changes(settled(), 2, TYPES, (verdict(message="Still there."),), FIELDS, "", NOW))
+    status = written(compute_status_patch(settled(), 2, TYPES, (verdict(message="Still there."),), FIELDS, "", NOW))
     assert of(status, "ProjectReady")["message"] == "Still there."
     assert of(status, "ProjectReady")["lastTransitionTime"] == THEN
 
 
 def test_new_reason_with_the_same_status_keeps_the_transition_time() -> None:
     live = settled(status=False, reason="WaitingForProject")
-    status = written(changes(live, 2, TYPES, (verdict(status=False, reason="ProjectFailed"),), {}, "", NOW))
+    status = written(
+        compute_status_patch(live, 2, TYPES, (verdict(status=False, reason="ProjectFailed"),), {}, "", NOW)
+    )
     assert of(status, "ProjectReady")["reason"] == "ProjectFailed"
     assert of(status, "ProjectReady")["lastTransitionTime"] == THEN
     assert of(status, "Ready")["lastTransitionTime"] == THEN
@@ -86,7 +88,7 @@ def test_new_reason_with_the_same_status_keeps_the_transition_time() -> None:
 
 @pytest.mark.parametrize("before", [True, False])
 def test_status_flip_updates_the_transition_time_of_the_condition_and_of_ready(before: bool) -> None:
-    status = written(changes(settled(status=before), 2, TYPES, (verdict(status=not before),), {}, "", NOW))
+    status = written(compute_status_patch(settled(status=before), 2, TYPES, (verdict(status=not before),), {}, "", NOW))
     for type_ in ("ProjectReady", "Ready"):
         assert of(status, type_)["status"] == str(not before)
         assert of(status, type_)["lastTransitionTime"] == "2026-11-30T12:00:00Z"
@@ -95,12 +97,12 @@ def test_status_flip_updates_the_transition_time_of_the_condition_and_of_ready(b
 def test_change_from_unknown_to_false_updates_the_transition_time() -> None:
     live = settled(status=False)
     live["conditions"][0]["status"] = "Unknown"
-    status = written(changes(live, 2, TYPES, (verdict(status=False),), {}, "", NOW))
+    status = written(compute_status_patch(live, 2, TYPES, (verdict(status=False),), {}, "", NOW))
     assert of(status, "ProjectReady")["lastTransitionTime"] == "2026-11-30T12:00:00Z"
 
 
 def test_new_generation_is_recorded_everywhere_and_keeps_the_transition_time() -> None:
-    status = written(changes(settled(), 3, TYPES, (verdict(),), FIELDS, "", NOW))
+    status = written(compute_status_patch(settled(), 3, TYPES, (verdict(),), FIELDS, "", NOW))
     assert status["observedGeneration"] == 3
     for type_ in ("ProjectReady", "Ready"):
         assert of(status, type_)["observedGeneration"] == 3
@@ -111,38 +113,40 @@ def test_foreign_conditions_are_kept_and_do_not_affect_ready() -> None:
     foreign = {"type": "BackedUp", "status": "False", "reason": "Never", "message": "", "lastTransitionTime": THEN}
     live = settled(status=False)
     live["conditions"].insert(0, foreign)
-    status = written(changes(live, 2, TYPES, (verdict(),), {}, "", NOW))
+    status = written(compute_status_patch(live, 2, TYPES, (verdict(),), {}, "", NOW))
     assert of(status, "BackedUp") == foreign
     assert of(status, "Ready")["status"] == "True"
     assert len(status["conditions"]) == 3
 
 
 def test_fields_that_are_not_named_are_kept() -> None:
-    patch = changes(settled(), 2, TYPES, (verdict(status=False),), {}, "", NOW)
+    patch = compute_status_patch(settled(), 2, TYPES, (verdict(status=False),), {}, "", NOW)
     assert patch is not None
     assert set(patch) == {"conditions"}, "a merge patch keeps what it does not say"
 
 
 def test_only_a_changed_field_is_written() -> None:
-    patch = changes(settled(), 2, TYPES, (verdict(),), {**FIELDS, "projectID": "id-2"}, "", NOW)
+    patch = compute_status_patch(settled(), 2, TYPES, (verdict(),), {**FIELDS, "projectID": "id-2"}, "", NOW)
     assert patch == {"projectID": "id-2"}
 
 
 def test_ready_needs_every_listed_condition_present_and_true() -> None:
     two = ("ProjectReady", "OtherReady")
-    status = written(changes({}, 1, two, (verdict(),), {}, "", NOW))
+    status = written(compute_status_patch({}, 1, two, (verdict(),), {}, "", NOW))
     assert of(status, "Ready")["status"] == "False"
     assert of(status, "Ready")["reason"] == "NotAllReady"
     assert "OtherReady" in of(status, "Ready")["message"]
     other = Verdict(type="OtherReady", status=True, reason="R", message="m")
-    assert of(written(changes(status, 1, two, (other,), {}, "", NOW), status), "Ready")["status"] == "True"
+    assert of(written(compute_status_patch(status, 1, two, (other,), {}, "", NOW), status), "Ready")["status"] == "True"
     stale = {"conditions": [{"type": "OtherReady", "status": "Unknown"}]}
-    assert of(written(changes(stale, 1, two, (verdict(),), {}, "", NOW), stale), "Ready")["status"] == "False"
+    assert (
+        of(written(compute_status_patch(stale, 1, two, (verdict(),), {}, "", NOW), stale), "Ready")["status"] == "False"
+    )
 
 
 def test_order_level_problem_makes_ready_false_and_leaves_other_conditions_unchanged() -> None:
     live = settled()
-    status = written(changes(live, 2, TYPES, (), {}, "reading ControlPlane: 503", NOW), live)
+    status = written(compute_status_patch(live, 2, TYPES, (), {}, "reading ControlPlane: 503", NOW), live)
     assert of(status, "ProjectReady") == of(live, "ProjectReady")
     assert of(status, "Ready")["status"] == "False"
     assert of(status, "Ready")["reason"] == "NotAllReady"
@@ -166,7 +170,7 @@ def test_long_message_is_truncated_at_a_character_boundary(letter: str) -> None:
 
 
 def test_written_messages_are_truncated_to_the_limit() -> None:
-    status = written(changes({}, 1, TYPES, (verdict(message="€" * 20000),), {}, "é" * 40000, NOW))
+    status = written(compute_status_patch({}, 1, TYPES, (verdict(message="€" * 20000),), {}, "é" * 40000, NOW))
     for each in status["conditions"]:
         assert len(each["message"].encode()) <= 32768
         assert each["message"].endswith(" […truncated]")
@@ -195,7 +199,7 @@ def merged(live: Any, patch: Any) -> Any:
 @pytest.mark.parametrize("after", [None, {}, {"userID": "v"}, {"secretName": "s"}, {"a": {"b": 1}, "c": [1]}])
 def test_patch_replaces_a_map_field_exactly_whatever_it_held_before(before: Any, after: Any) -> None:
     live = {**settled(), **({} if before is None else {"account": before})}
-    patch = changes(live, 2, TYPES, (verdict(),), {**FIELDS, "account": after}, "", NOW)
+    patch = compute_status_patch(live, 2, TYPES, (verdict(),), {**FIELDS, "account": after}, "", NOW)
     found = merged(live, patch) if patch is not None else live
     assert found.get("account") == after
     assert (patch is None) == (before == after)
@@ -204,5 +208,5 @@ def test_patch_replaces_a_map_field_exactly_whatever_it_held_before(before: Any,
 @pytest.mark.row("S27")
 def test_removed_keys_are_nulled_in_nested_maps_too() -> None:
     live = {**settled(), "account": {"a": {"b": 1, "c": 2}, "d": 1}}
-    patch = changes(live, 2, TYPES, (verdict(),), {**FIELDS, "account": {"a": {"b": 1}}}, "", NOW)
+    patch = compute_status_patch(live, 2, TYPES, (verdict(),), {**FIELDS, "account": {"a": {"b": 1}}}, "", NOW)
     assert patch == {"account": {"a": {"b": 1, "c": None}, "d": None}}

@@ -18,7 +18,7 @@ from tests.support.tenants import PROJECT, ROLE, SERVICE
 from tests.support.things import NOW
 from worker.cli.arguments import Assignment
 from worker.cli.plane.assignment_editor import AssignmentEditor
-from workflows.api.controlplane import ControlPlane, plane_for
+from workflows.api.controlplane import ControlPlane, parse_plane_for_namespace
 from workflows.api.lockout import Lockout
 from workflows.api.meta import Meta
 from workflows.api.orders.keystoneapplicationcredential import AccessRule
@@ -136,7 +136,9 @@ KEYS: Table = {
         registration(over=plane(plane_name)), account(domainName=domain, project=name)
     ),
     "claim of a service": lambda plane_name, type_, name: (
-        services.entry(registration(over=plane(plane_name)), catalog(serviceType=type_, serviceName=name)).claim
+        services.catalog_manifests(
+            registration(over=plane(plane_name)), catalog(serviceType=type_, serviceName=name)
+        ).claim
     ),
     "claim of a schema": schema_claim,
     "lockout": lockout_lease,
@@ -196,12 +198,15 @@ def entry(cluster: str = SAME, namespace: str = SAME) -> dict[str, Any]:
 
 
 def is_assigned(cluster: str, namespace: str) -> bool:
-    return gates.assignment(ref(cluster, namespace), "openstack/cp", plane(namespaceAssignments=[entry()])) is None
+    return (
+        gates.check_namespace_assigned(ref(cluster, namespace), "openstack/cp", plane(namespaceAssignments=[entry()]))
+        is None
+    )
 
 
 def keeps_entry(cluster: str, namespace: str) -> bool:
     raw = {"metadata": {"name": "cp"}, "spec": {"namespaceAssignments": [entry()]}}
-    return bool(plane_for(raw, namespace, cluster).spec.namespace_assignments)
+    return bool(parse_plane_for_namespace(raw, namespace, cluster).spec.namespace_assignments)
 
 
 def unassigns(cluster: str, namespace: str) -> bool:
@@ -217,7 +222,10 @@ def assignment_input(order: OrderRef, role: str, group: str, domain: str) -> Ste
 
 
 def may_grant(cluster: str, namespace: str, role: str, group: str, domain: str) -> bool:
-    return refusals.check_consent(assignment_input(ref(cluster, namespace, kind=ROLE), role, group, domain)) is None
+    return (
+        refusals.check_role_and_group_allowed(assignment_input(ref(cluster, namespace, kind=ROLE), role, group, domain))
+        is None
+    )
 
 
 def is_duplicate(role: str, group: str, domain: str) -> bool:
@@ -243,11 +251,11 @@ MATCHERS: Table = {
     "unassign": unassigns,
     "allowed role and group": may_grant,
     "allowed project by name": may_import,
-    "allowed project by id": lambda cluster, namespace, id_: projects.allows(
+    "allowed project by id": lambda cluster, namespace, id_: projects.is_project_allowed(
         consenting(), ref(cluster, namespace), id_
     ),
     "allowed catalog entry": lambda cluster, namespace: (
-        catalog_entries.consent(ref(cluster, namespace), "openstack/cp", consenting()) is None
+        catalog_entries.check_catalog_allowed(ref(cluster, namespace), "openstack/cp", consenting()) is None
     ),
     "duplicate assignment": is_duplicate,
     "own child": lambda cluster, namespace, name: owns(ref(), ref(cluster, namespace, name)),

@@ -52,7 +52,7 @@ from workflows.keystone import declared, ids, korc
 from workflows.keystoneuser import manifests as user
 from workflows.reconcile import unmanaged_children
 from workflows.reconcile.decision import WriteOperation
-from workflows.reconcile.naming import CLAIMS, FIELD_MANAGER, GRANT, order_named
+from workflows.reconcile.naming import CLAIMS, FIELD_MANAGER, GRANT, order_from_labels
 from workflows.reconcile.observed import Body, ObjectKey
 from workflows.reconcile.ownership import includes
 from workflows.registry import REGISTRY
@@ -69,7 +69,10 @@ def test_marks_without_labels_or_an_owner_match_nothing() -> None:
 
 @pytest.mark.parametrize("missing", MARKS.labels)
 def test_incomplete_labels_name_no_order(missing: str) -> None:
-    assert order_named(ORDER.kind, {label: value for label, value in MARKS.labels.items() if label != missing}) is None
+    assert (
+        order_from_labels(ORDER.kind, {label: value for label, value in MARKS.labels.items() if label != missing})
+        is None
+    )
 
 
 def test_secret_outside_the_planes_namespace_is_no_generation() -> None:
@@ -89,8 +92,8 @@ def test_only_a_current_success_of_korc_counts() -> None:
     unavailable = reporting(child, (condition("Available", "False", since=NOW),))
     assert not korc.up_to_date(unavailable)
     assert not korc.available(unavailable)
-    assert not korc.just_fetched(unavailable, NOW)
-    assert not korc.just_fetched(unreported(child), NOW)
+    assert not korc.was_just_fetched(unavailable, NOW)
+    assert not korc.was_just_fetched(unreported(child), NOW)
     by_id = with_spec(child, **{"import": {"id": ID}})
     assert (
         korc.read_probe(unreported(by_id)) is korc.read_probe(reporting(by_id, NOT_FOUND)) is korc.ImportResult.PENDING
@@ -104,8 +107,8 @@ def test_only_the_orders_own_push_secret_is_given_up() -> None:
 
 def test_backup_is_deleted_with_its_push_secret_unless_the_store_was_released() -> None:
     keeping = with_spec(PUSH, deletionPolicy="None")
-    assert store.release(PUSH)
-    assert store.release(deleting(PUSH)) == store.release(keeping) == ()
+    assert store.unblock_store_deletion(PUSH)
+    assert store.unblock_store_deletion(deleting(PUSH)) == store.unblock_store_deletion(keeping) == ()
     assert not store.is_released(keeping)
     released = seen(annotated(keeping, {store.RELEASED: "true"}))
     assert not deleted(decide_removal((removal.BACKUPS,), MARKS, PLANE, released))
@@ -161,27 +164,29 @@ def test_lockout_finds_orders_by_their_children_and_follows_a_renamed_cluster() 
 
 
 def test_admin_credential_counts_only_if_its_condition_is_true() -> None:
-    assert probed_login.is_true_for_spec(PLANE)
-    assert not probed_login.is_true_for_spec(plane(ready=False))
-    assert not probed_login.is_true_for_spec(ControlPlane(metadata=PLANE.metadata))
+    assert probed_login.is_ready_for_current_spec(PLANE)
+    assert not probed_login.is_ready_for_current_spec(plane(ready=False))
+    assert not probed_login.is_ready_for_current_spec(ControlPlane(metadata=PLANE.metadata))
 
 
 @pytest.mark.parametrize("part", ["database", "messaging"])
 def test_plane_with_infrastructure_is_managed_unless_it_runs_a_keystone(part: str) -> None:
     spec = {"infrastructure": {part: {}}}
-    assert eligibility.is_servable({"metadata": {}, "spec": spec})
-    assert not eligibility.is_servable({"metadata": {}, "spec": {**spec, "services": {"keystone": {}}}})
+    assert eligibility.is_manageable({"metadata": {}, "spec": spec})
+    assert not eligibility.is_manageable({"metadata": {}, "spec": {**spec, "services": {"keystone": {}}}})
 
 
 def test_plane_yields_only_to_a_neighbor_that_uses_the_same_secret_or_connection() -> None:
     meta = {"name": "older", "creationTimestamp": ago(60).isoformat()}
     database = {"metadata": meta, "spec": {"infrastructure": {"database": {"clusterRef": {"name": "mariadb"}}}}}
     external = {"metadata": meta, "spec": {"services": {"keystone": {"mode": "External"}}}}
-    assert eligibility.duplicate(PLANE, [external])
-    assert eligibility.duplicate(PLANE, [{"metadata": {**meta, "finalizers": [eligibility.REFERENCE_FINALIZER]}}])
-    assert not eligibility.duplicate(PLANE, [database])
-    assert eligibility.duplicate_database(PLANE, [database])
-    assert not eligibility.duplicate_database(PLANE, [external])
+    assert eligibility.check_duplicate_plane(PLANE, [external])
+    assert eligibility.check_duplicate_plane(
+        PLANE, [{"metadata": {**meta, "finalizers": [eligibility.REFERENCE_FINALIZER]}}]
+    )
+    assert not eligibility.check_duplicate_plane(PLANE, [database])
+    assert eligibility.check_duplicate_database(PLANE, [database])
+    assert not eligibility.check_duplicate_database(PLANE, [external])
 
 
 def test_edited_list_item_is_a_difference() -> None:
@@ -202,8 +207,8 @@ def test_outdated_source_is_rewritten_and_a_stopped_push_secret_is_replaced() ->
 
 def test_rotation_waits_for_a_credential_that_is_missing_or_being_deleted() -> None:
     service = {"metadata": {"name": "images", "namespace": "team-a"}, "spec": inputs().order.spec}
-    assert targets.account(service, PLANE, MARKS, managed(KORC_USER, "user"), {}).blocker
-    assert not targets.admin_credential(
+    assert targets.account_target(service, PLANE, MARKS, managed(KORC_USER, "user"), {}).blocker
+    assert not targets.admin_credential_target(
         PLANE, deleting(managed(KORC_APPLICATION_CREDENTIAL, "admin")), served=False
     ).works
 

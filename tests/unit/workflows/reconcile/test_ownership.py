@@ -12,7 +12,7 @@ from workflows.api.kinds import EXTERNAL_SECRET, KORC_PROJECT, SECRET
 from workflows.api.meta import Meta
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.reconcile.naming import ownership_labels
-from workflows.reconcile.ownership import OwnershipMarks, describe_foreign_child, includes, owners
+from workflows.reconcile.ownership import OwnershipMarks, build_owner_references, describe_foreign_child, includes
 
 OURS = ownership_labels(order())
 PREFIX = "reporting-fa5e0ba7-project-"
@@ -68,10 +68,10 @@ def test_object_left_with_only_its_namespace_as_owner_is_still_ours() -> None:
 
 
 def test_owner_references_include_the_namespace_if_its_uid_is_known() -> None:
-    order, *more = owners("KeystoneService", "team-a", "images", "u-1", "n-1")
+    order, *more = build_owner_references("KeystoneService", "team-a", "images", "u-1", "n-1")
     assert (order["controller"], order["blockOwnerDeletion"]) == (True, False)
     assert more == [{"apiVersion": "v1", "kind": "Namespace", "name": "team-a", "uid": "n-1"}]
-    assert owners("KeystoneService", "team-a", "images", "u-1", "") == [order]
+    assert build_owner_references("KeystoneService", "team-a", "images", "u-1", "") == [order]
 
 
 def test_cleanup_selects_only_objects_with_both_our_labels_and_a_matching_name() -> None:

@@ -27,7 +27,7 @@ _PROTECTING = (
 """Each kind with the fields that protect something, and the consequence of their loss."""
 
 
-async def outdated(cluster: Cluster) -> list[str]:
+async def outdated_crd_warnings(cluster: Cluster) -> list[str]:
     """Returns a warning for each CRD that lacks such a field. Another check reports a CRD that is missing."""
     warnings = []
     with suppress(ClusterError):

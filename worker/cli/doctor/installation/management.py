@@ -10,9 +10,9 @@ from collections.abc import Sequence
 
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
-from worker.checks import renewal
+from worker.checks import observe_lease_renewal
 from worker.cli.clients import CommandLineSettings
-from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, warn
+from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, catch_check_errors, fail, ok, warn
 from worker.cli.doctor.installation import definitions, reinstall
 from worker.cli.doctor.orders import ready_orders, systems
 from worker.cli.orders import Order
@@ -48,14 +48,14 @@ async def checks(
     ]
     kinds = (*registry.definitions(), CONTROL_PLANE, *others)
     results = await asyncio.gather(
-        guarded(AREA, served(AREA, cluster, kinds, namespace, orders, settings=settings)),
-        guarded(AREA, _check_watcher(cluster, namespace)),
-        guarded(AREA, _check_cobaltcore(cluster, settings)),
+        catch_check_errors(AREA, check_crds(AREA, cluster, kinds, namespace, orders, settings=settings)),
+        catch_check_errors(AREA, _check_watcher(cluster, namespace)),
+        catch_check_errors(AREA, _check_cobaltcore(cluster, settings)),
     )
     return [check for checks in results for check in checks]
 
 
-async def served(
+async def check_crds(
     area: str,
     cluster: Cluster,
     kinds: tuple[Kind, ...],
@@ -73,7 +73,7 @@ async def served(
     """
     answers = await in_batches(_has_crd(cluster, kind, namespace) for kind in kinds)
     unserved = [kind for kind, answer in zip(kinds, answers, strict=True) if answer is False]
-    outdated = await definitions.outdated(cluster)
+    outdated = await definitions.outdated_crd_warnings(cluster)
     remedies = {KORC_GROUP: _INSTALL_KORC}
     if outdated or any(kind.group == CONTROL_PLANE.group for kind in unserved):
         remedies[CONTROL_PLANE.group] = await _install_crds(cluster, settings, needs_planes=CONTROL_PLANE in unserved)
@@ -114,7 +114,7 @@ async def _allowed_orders(cluster: Cluster, orders: Sequence[Order]) -> list[Ord
     except ClusterError:
         # Ignore the error, because the ControlPlane checks report it.
         return []
-    return systems.admitted(orders, [ControlPlane.model_validate(raw) for raw in listed["items"]])
+    return systems.allowed_orders(orders, [ControlPlane.model_validate(raw) for raw in listed["items"]])
 
 
 async def _has_crd(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:
@@ -137,7 +137,7 @@ async def _has_crd(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:
 
 
 async def _check_watcher(cluster: Cluster, namespace: str) -> list[Check]:
-    holder, renewed = await renewal(cluster, namespace, WATCHER_LEASE)
+    holder, renewed = await observe_lease_renewal(cluster, namespace, WATCHER_LEASE)
     lease = f"the Lease {namespace}/{WATCHER_LEASE}"
     if renewed:
         return [ok(AREA, f"the watcher {holder} is active and is renewing {lease}")]
@@ -153,7 +153,7 @@ async def _check_watcher(cluster: Cluster, namespace: str) -> list[Check]:
 
 
 async def _check_cobaltcore(cluster: Cluster, settings: CommandLineSettings) -> list[Check]:
-    holder, renewed = await renewal(cluster, settings.reference_namespace, REFERENCE_LEASE)
+    holder, renewed = await observe_lease_renewal(cluster, settings.reference_namespace, REFERENCE_LEASE)
     if not renewed:
         return [ok(AREA, "CobaltCore is not running")]
     lease = f"{settings.reference_namespace}/{REFERENCE_LEASE}"

@@ -39,7 +39,7 @@ async def find(clients: CliClients, run: Installation) -> tuple[Client, CommandL
     return None
 
 
-def out_of_reach(run: Installation, namespace: str) -> Check:
+def report_unreachable(run: Installation, namespace: str) -> Check:
     """Returns the result "skipped" for a Temporal of `c5c3-orders run` that the doctor cannot reach.
 
     That is no failure, because the watcher's Lease shows whether `run` is working.

@@ -55,7 +55,7 @@ class Permission:
         }
 
 
-def needed_at_home(namespace: str) -> list[Permission]:
+def needed_on_management(namespace: str) -> list[Permission]:
     """Returns every right that deploy/rbac/management.yaml grants, for a product that is installed in `namespace`."""
     rights = _permissions_in_roles(_load_manifest("management"))
     return list(
@@ -113,13 +113,13 @@ async def checks(cluster: Cluster, settings: CommandLineSettings, account: str, 
     whose = f"ServiceAccount {namespace}/{account}"
 
     async def check(rights: list[Permission], manifest: str, values: str, *, is_printed: bool = True) -> list[Check]:
-        found = await granted(AREA, cluster, rights, subject, whose, manifest, "")
+        found = await check_permissions(AREA, cluster, rights, subject, whose, manifest, "")
         if all(each.state is not CheckState.FAIL for each in found):
             return found
         remedy = await _advice_to_restore(cluster, settings, account, manifest, values, is_printed=is_printed)
         return [fail(AREA, each.text, remedy) for each in found]
 
-    results = await check(needed_at_home(namespace), "deploy/rbac/management.yaml", "rbac.create=true")
+    results = await check(needed_on_management(namespace), "deploy/rbac/management.yaml", "rbac.create=true")
     if settings.serve_planes:
         # In planes.yaml, the rules for other API groups serve to create the secret store, so they are required only if
         # an OpenBao URL is configured.
@@ -176,7 +176,9 @@ async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], k
             f" was deleted, remove it from the registration Secret {cluster.name} instead"
         )
     rights = needed_on_target(served, keystones)
-    results = await granted(area, cluster, rights, None, f"the kubeconfig for {cluster.name}", manifest, remedy)
+    results = await check_permissions(
+        area, cluster, rights, None, f"the kubeconfig for {cluster.name}", manifest, remedy
+    )
     if served and served[0] and all(result.state is CheckState.OK for result in results):
         results += await _namespace_deletion(area, cluster, served[0])
     return results
@@ -196,7 +198,7 @@ async def _namespace_deletion(area: str, cluster: Cluster, namespace: str) -> li
     return [warn(area, text, remedy)]
 
 
-async def granted(
+async def check_permissions(
     area: str,
     cluster: Cluster,
     rights: list[Permission],

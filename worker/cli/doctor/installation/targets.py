@@ -16,10 +16,10 @@ from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from worker.cli import orders
 from worker.cli.doctor import versions
-from worker.cli.doctor.check import Check, fail, guarded, ok, warn
+from worker.cli.doctor.check import Check, catch_check_errors, fail, ok, warn
 from worker.cli.doctor.installation import management, permissions
 from worker.cli.orders import OrderList
-from worker.cli.reads import in_batches, planes_of
+from worker.cli.reads import in_batches, list_control_planes
 from worker.runtime.installation import Installation
 from workflows.api.controlplane import ControlPlane
 from workflows.declaration.kind import Registry
@@ -38,15 +38,15 @@ async def checks(clusters: Clusters, registry: Registry, installed: Installation
     planes: list[ControlPlane] = []
     # Ignore errors here, because the ControlPlane checks report them.
     with suppress(ClusterError):
-        planes = await planes_of(clusters)
+        planes = await list_control_planes(clusters)
     silent = installed.silent_clusters.split(",") if installed else []
     results = await asyncio.gather(
-        *(guarded(AREA, _check_cluster(clusters, registry, name, planes, silent), name) for name in names)
+        *(catch_check_errors(AREA, _check_cluster(clusters, registry, name, planes, silent), name) for name in names)
     )
     return [check for result in results for check in result]
 
 
-def served_once(listed: OrderList, names: Sequence[str]) -> tuple[OrderList, list[Check]]:
+def deduplicate_orders(listed: OrderList, names: Sequence[str]) -> tuple[OrderList, list[Check]]:
     """Removes duplicate orders of clusters that are registered twice, and reports those clusters.
 
     names  the registered clusters, oldest first; an order is served under the oldest name
@@ -70,7 +70,7 @@ async def _check_cluster(
 ) -> list[Check]:
     try:
         cluster = await clusters.get(name)
-        served = await orders.served_in(clusters, name)
+        served = await orders.registered_namespaces(clusters, name)
         caller = await permissions.caller(cluster)
     except (UnregisteredCluster, BadKubeconfig) as error:
         return [fail(AREA, f"{name} cannot be used: {error}", "correct the Secret that registers the cluster")]
@@ -88,7 +88,7 @@ async def _check_cluster(
             ' see "Retire a cluster" in docs/how-to/target-clusters.md'
         )
         return [fail(AREA, f"{name} is unreachable: {error}", remedy)]
-    checks = [ok(AREA, f"connected to {name} as {caller}"), *await versions.of_kubernetes(cluster)]
+    checks = [ok(AREA, f"connected to {name} as {caller}"), *await versions.check_kubernetes(cluster)]
     if name in silent:
         text = f"{name} responds to this command, but the operator cannot watch it, so its orders are not reconciled"
         remedy = f"check that the operator can reach its API server. {_NETWORK_POLICY}. The watcher's log has the error"
@@ -97,7 +97,7 @@ async def _check_cluster(
     checks += [_report_missing_namespaces(name, namespace) for namespace in gone]
     live = [namespace for namespace in served if namespace not in gone]
     if live:
-        checks += await management.served(AREA, cluster, registry.definitions(on_target=True), live[0] or "default")
+        checks += await management.check_crds(AREA, cluster, registry.definitions(on_target=True), live[0] or "default")
     keystones = {plane.keystone_namespace: plane.key for plane in planes if plane.keystone_cluster == name}
     checks += [
         fail(

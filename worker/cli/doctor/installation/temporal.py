@@ -57,8 +57,8 @@ async def checks(client: Client, settings: CommandLineSettings) -> list[Check]:
         text, _, remedy = str(error).partition(": ")
         results.append(fail(AREA, text, remedy))
     results.append(await _check_workers(client, settings.task_queue))
-    results += await stuck(client, settings.task_queue)
-    return results + await stranded(client, settings.task_queue)
+    results += await check_stuck_workflows(client, settings.task_queue)
+    return results + await check_other_task_queues(client, settings.task_queue)
 
 
 def not_named(namespace: str) -> Check:
@@ -67,7 +67,7 @@ def not_named(namespace: str) -> Check:
     return skip(AREA, f"Temporal is not checked without --temporal-address. To check it from a worker pod: {command}")
 
 
-def unprotected(client: Client) -> list[Check]:
+def check_unprotected_access(client: Client) -> list[Check]:
     """Warns if Temporal has accepted the doctor's connection without TLS and without an API key."""
     config = client.service_client.config
     if config.tls or config.api_key:
@@ -80,7 +80,7 @@ def unprotected(client: Client) -> list[Check]:
     return [warn(AREA, text, remedy)]
 
 
-async def stranded(client: Client, task_queue: str) -> list[Check]:
+async def check_other_task_queues(client: Client, task_queue: str) -> list[Check]:
     """Reports open runs on another task queue, which no worker of this installation serves."""
     query = search.stranded_query(task_queue)
     async for run in client.list_workflows(query, page_size=1, limit=1):
@@ -94,7 +94,7 @@ async def stranded(client: Client, task_queue: str) -> list[Check]:
     return []
 
 
-async def stuck(client: Client, task_queue: str) -> list[Check]:
+async def check_stuck_workflows(client: Client, task_queue: str) -> list[Check]:
     """Reports the runs whose workflow task keeps failing, or that this Temporal cannot list them."""
     if not await _reports_problems(client):
         text = (
@@ -180,7 +180,7 @@ def _describe_poller(poller: PollerInfo) -> str:
     return poller.identity + (f" (version {version})" if version else "")
 
 
-async def runs_of(
+async def check_order_workflows(
     client: Client,
     task_queue: str,
     listed: OrderList,

@@ -9,7 +9,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.clusters import Clusters
 from worker.cli.doctor.check import Check, fail, ok, warn
-from worker.cli.names import place, some
+from worker.cli.names import join_truncated, qualified_namespace
 from worker.cli.orders import Order, OrderList, age
 from worker.cli.reads import in_batches
 from workflows.api.requests import RESYNC_REQUESTED
@@ -24,7 +24,7 @@ Places = dict[tuple[str, str], list[Order]]
 """Orders by namespace and cluster."""
 
 
-def stuck(orders: Sequence[Order], seconds: float) -> list[Check]:
+def check_stuck_deletions(orders: Sequence[Order], seconds: float) -> list[Check]:
     """Reports orders whose deletion the product's finalizer has blocked for more than `seconds`."""
     since = datetime.now(UTC) - timedelta(seconds=seconds)
     checks = []
@@ -49,7 +49,9 @@ async def without_namespace(clusters: Clusters, registry: Registry, orders: Sequ
         order = places[namespace, name][0]
         try:
             cluster = await clusters.get(name)
-            return await namespaces.has_outlived(cluster, registry.resources[order.kind], namespace, order.name)
+            return await namespaces.has_outlived_namespace(
+                cluster, registry.resources[order.kind], namespace, order.name
+            )
         except ClusterError:
             # Ignore the error, because the checks for that cluster report it.
             return False
@@ -63,8 +65,9 @@ def force_deleted(places: Places) -> list[Check]:
     checks = []
     for (namespace, cluster), orders in places.items():
         text = (
-            f"namespace {place(namespace, cluster)} was force-deleted, and these orders remain in it:"
-            f" {some([f'{order.kind} {order.name}' for order in orders])}. They disappear after the namespace is"
+            f"namespace {qualified_namespace(namespace, cluster)} was force-deleted, and these orders remain in it:"
+            f" {join_truncated([f'{order.kind} {order.name}' for order in orders])}. They disappear"
+            f" after the namespace is"
             " recreated and they are resynced"
         )
         if not all(order.deleting for order in orders):

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from worker.cli.doctor.check import Check, warn
-from worker.cli.names import some
+from worker.cli.names import join_truncated
 from worker.cli.orders import Order
 from worker.cli.rotations import describe_expiry, expiry_of_order
 from workflows.api.kinds import LEASE
@@ -42,7 +42,7 @@ async def checks(management: Cluster, orders: Sequence[Order], registry: Registr
 
 def _warning(fact: str, dated: Sequence[tuple[datetime, str]]) -> Check:
     earliest, first = dated[0]
-    text = f"delivered {fact}: {some([name for _, name in dated])}. The first one {describe_expiry(earliest)}"
+    text = f"delivered {fact}: {join_truncated([name for _, name in dated])}. The first one {describe_expiry(earliest)}"
     return warn(AREA, text, f"c5c3-orders explain {first}")
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from activities.clients.kube.cluster import Cluster
 from worker.cli.doctor.check import Check, ok, warn
-from worker.cli.names import place, some
+from worker.cli.names import join_truncated, qualified_namespace
 from worker.cli.orders import age
 from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.api.lockout import LABELS, Lockout, LockoutPhase
@@ -27,7 +27,7 @@ async def checks(management: Cluster) -> list[Check]:
 
 
 def _check(lockout: Lockout) -> Check:
-    tenant = place(lockout.namespace, lockout.cluster)
+    tenant = qualified_namespace(lockout.namespace, lockout.cluster)
     command = f"c5c3-orders revoke {tenant}" + (" --undo" if lockout.undo else "")
     if lockout.covers_projects and not lockout.undo:
         command += " --disable-projects"
@@ -35,7 +35,7 @@ def _check(lockout: Lockout) -> Check:
     if lockout.report is None:
         return warn(AREA, f"{subject}, but no worker has responded", "check the watcher and worker logs")
     left = [f"{access.order} ({access.what})" for access in lockout.report.accesses if not access.done]
-    if problem := lockout.report.trouble or some(left):
+    if problem := lockout.report.trouble or join_truncated(left):
         remedy = f"run the command again for details: {command}{lockout.plane_option}"
         return warn(AREA, f"{subject}, but is not complete: {problem}", remedy)
     if lockout.undo:

@@ -16,7 +16,7 @@ from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS
 from workflows.keystone import recreate
 from workflows.keystone.services import same_type
-from workflows.reconcile.observed import child_of
+from workflows.reconcile.observed import parse_child
 
 AREA = "orders"
 
@@ -54,11 +54,13 @@ async def shared_types(management: Cluster, orders: Sequence[Order]) -> list[Che
         namespace = order.control_plane.partition("/")[0]
         if namespace not in services:
             listed = await management.list(KORC_SERVICE, namespace)
-            services[namespace] = [child_of(KORC_SERVICE, raw) for raw in listed["items"]]
+            services[namespace] = [parse_child(KORC_SERVICE, raw) for raw in listed["items"]]
         type_ = order.spec["catalog"]["serviceType"]
         if others := same_type.other_services(services[namespace], types.get_all_types(type_), own_id):
             text = f"{order.ref.workflow_id} shares the service type {type_!r} with {same_type.describe(others)}"
-            step = recreate.without_catalog(KeystoneServiceSpec.model_validate(order.spec), order.ref.workflow_id)
+            step = recreate.catalog_removal_instruction(
+                KeystoneServiceSpec.model_validate(order.spec), order.ref.workflow_id
+            )
             remedy = f"clients might use either service. Unless that is intended, {step}, or remove the other service"
             checks.append(warn(AREA, text, remedy))
     return checks

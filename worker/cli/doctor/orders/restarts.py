@@ -36,7 +36,7 @@ async def checks(clients: CliClients, orders: Sequence[Order]) -> list[Check]:
     searched = await in_batches(map(search, by_namespace))
     results = [warn(AREA, workload.message, workload.remedy) for found in searched for workload in found]
     if unlisted:
-        results.append(skip(AREA, stale.skipped_in(sorted(unlisted), unlisted[min(unlisted)])))
+        results.append(skip(AREA, stale.skipped_namespaces_message(sorted(unlisted), unlisted[min(unlisted)])))
     if by_namespace and not results:
         results.append(ok(AREA, "no running container has an outdated credential in its environment"))
     if targets:

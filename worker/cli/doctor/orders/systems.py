@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from worker.cli.doctor.check import Check, CheckState, fail, warn
 from worker.cli.doctor.orders.waits import is_frozen
-from worker.cli.names import some
+from worker.cli.names import join_truncated
 from worker.cli.orders import Order
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
@@ -27,7 +27,7 @@ STORE_DISABLES = (
 )
 
 
-def admitted(orders: Sequence[Order], planes: Sequence[ControlPlane]) -> list[Order]:
+def allowed_orders(orders: Sequence[Order], planes: Sequence[ControlPlane]) -> list[Order]:
     """Returns the orders whose plane consents to their namespace, and has what they order."""
     by_key = {plane.key: plane for plane in planes}
     return [order for order in orders if _is_allowed(order, by_key.get(order.control_plane))]
@@ -131,15 +131,17 @@ def checks(unserved: Collection[Kind], orders: Sequence[Order]) -> list[Check]:
             results.append(warn(AREA, role_assignment.NO_LOGINS, system.remedy))
         elif len(missing) == len(system.resources):
             fact = f"{system.name} is not installed"
-            results.append(absence(AREA, fact, system.disables, needing, system.remedy, system.name))
+            results.append(report_missing_system(AREA, fact, system.disables, needing, system.remedy, system.name))
         else:
             names = ", ".join(f"{kind.kind} ({kind.api_version})" for kind in missing)
             fact = f"{system.name} is missing the CRDs for {names}"
-            results.append(absence(AREA, fact, system.disables, needing, system.remedy))
+            results.append(report_missing_system(AREA, fact, system.disables, needing, system.remedy))
     return results
 
 
-def absence(area: str, fact: str, disables: str, needing: Sequence[Order], remedy: str, system: str = "") -> Check:
+def report_missing_system(
+    area: str, fact: str, disables: str, needing: Sequence[Order], remedy: str, system: str = ""
+) -> Check:
     """Returns the result for a missing system: a failure if some orders are `needing` it, and otherwise a warning.
 
     system  its name, if all of it is missing
@@ -147,7 +149,7 @@ def absence(area: str, fact: str, disables: str, needing: Sequence[Order], remed
     text = f"{fact}, which disables {disables}"
     if not needing:
         return Check(area=area, state=CheckState.WARN, text=f"{text}; no order needs it", unneeded=system)
-    names = some([order.ref.workflow_id for order in needing], 1)
+    names = join_truncated([order.ref.workflow_id for order in needing], 1)
     return fail(area, f"{text}; it is needed by {names}", remedy)
 
 

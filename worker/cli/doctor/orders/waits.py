@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 
 from worker.cli.doctor.check import Check, warn
 from worker.cli.explain.remedies import remedy
-from worker.cli.names import some
+from worker.cli.names import join_truncated
 from worker.cli.orders import Order, conditions_of
 from worker.cli.rotations import waits_for_rotation
 from workflows.api.controlplane import is_paused
@@ -41,7 +41,7 @@ def checks(orders: Sequence[Order], registry: Registry) -> list[Check]:
         )
         warnings.append(_warning(fact, frozen))
     if paused := [order.ref.workflow_id for order in served if _has_own_pause(order)]:
-        text = f"these orders are paused, so nothing is rotated or repaired: {some(paused)}"
+        text = f"these orders are paused, so nothing is rotated or repaired: {join_truncated(paused)}"
         warnings.append(warn(AREA, text, f"c5c3-orders unpause {paused[0]}"))
     named = {order.ref for order in (*unanswered, *frozen)}
     if failing := [order for order in served if order.ref not in named and _needs_platform_team(order)]:
@@ -52,7 +52,7 @@ def checks(orders: Sequence[Order], registry: Registry) -> list[Check]:
 
 def _warning(fact: str, orders: Sequence[Order], detail: str = "") -> Check:
     names = [order.ref.workflow_id for order in orders]
-    return warn(AREA, f"{fact} {some(names)}{detail}", f"c5c3-orders explain {names[0]}")
+    return warn(AREA, f"{fact} {join_truncated(names)}{detail}", f"c5c3-orders explain {names[0]}")
 
 
 def _has_own_pause(order: Order) -> bool:

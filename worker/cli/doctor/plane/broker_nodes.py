@@ -12,7 +12,7 @@ from worker.cli.doctor.check import Check, ok, skip, warn
 from worker.cli.doctor.plane import brokers
 from worker.cli.doctor.plane.brokers import BrokerRef, Unreachable
 from worker.cli.doctor.plane.stores import AREA
-from worker.cli.names import some
+from worker.cli.names import join_truncated
 
 
 async def checks(management: Cluster, ref: BrokerRef) -> list[Check]:
@@ -30,7 +30,7 @@ async def checks(management: Cluster, ref: BrokerRef) -> list[Check]:
     if len(running) == replicas:
         return [ok(AREA, f"{ref} has as many running nodes as spec.replicas ({replicas})")]
 
-    text = f"{ref} has spec.replicas: {replicas}, but reports these running nodes: {some(running, 9)}"
+    text = f"{ref} has spec.replicas: {replicas}, but reports these running nodes: {join_truncated(running, 9)}"
     if len(running) > replicas:
         return [warn(AREA, text, f"check the cluster's members: {ref.command('rabbitmqctl', 'cluster_status')}")]
     text += (

@@ -22,14 +22,14 @@ from worker.cli.doctor.check import Check, ok, skip, warn
 from worker.cli.doctor.plane import brokers
 from worker.cli.doctor.plane.brokers import BrokerRef, Unreachable
 from worker.cli.doctor.plane.stores import AREA
-from worker.cli.names import some
+from worker.cli.names import join_truncated
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, Kind
-from workflows.children.manifests import revoked
+from workflows.children.manifests import read_revoked_generation
 from workflows.rabbitmqvhost.topology import TAG, IssuedUser, cluster_of, vhost_of
-from workflows.reconcile.naming import order_named
-from workflows.reconcile.observed import child_of
+from workflows.reconcile.naming import order_from_labels
+from workflows.reconcile.observed import parse_child
 
 _USERS_PER_COMMAND = 50
 """Keeps a command short enough to read and to paste."""
@@ -125,7 +125,7 @@ async def _check_broker(
         vhost = ordered.get(user.vhost)
         if after.permissions[user.name] != {user.vhost}:
             doubtful.append(_warn_of_other_vhosts(ref, user))
-        elif vhost is not None and user.generation > max(newest.get(user.vhost, 0), revoked(vhost)):
+        elif vhost is not None and user.generation > max(newest.get(user.vhost, 0), read_revoked_generation(vhost)):
             # The order has neither replaced nor revoked this user, so it may still be in use although its User object
             # is missing.
             doubtful.append(_warn_of_possible_use(ref, user, vhost))
@@ -158,7 +158,7 @@ async def _list_objects(management: Cluster, kind: Kind) -> list[Child]:
     children = []
     with suppress(NotServed):
         async for page in management.pages(kind):
-            children += [child_of(kind, raw) for raw in page["items"]]
+            children += [parse_child(kind, raw) for raw in page["items"]]
     return children
 
 
@@ -180,14 +180,16 @@ def _warn_of_revoked(ref: BrokerRef, names: Sequence[str]) -> Check:
     text = f"{ref} has revoked users that can log in again, for example after an import of its definitions"
     command = ref.command("sh", "-c", f"echo {shlex.join(names)} | xargs -n 1 rabbitmqctl delete_user")
     return warn(
-        AREA, f"{text}: {some(names)}", f"delete the revoked users, which also closes their connections: {command}"
+        AREA,
+        f"{text}: {join_truncated(names)}",
+        f"delete the revoked users, which also closes their connections: {command}",
     )
 
 
 def _warn_of_possible_use(ref: BrokerRef, user: IssuedUser, vhost: Child) -> Check:
     text = f"{ref} has the user {user.name}, which has no User object but may still be in use"
     remedy = f"if no client needs the user, delete it: {ref.command('rabbitmqctl', 'delete_user', user.name)}"
-    if order := order_named(RABBITMQ_VHOST.kind, vhost.metadata.labels):
+    if order := order_from_labels(RABBITMQ_VHOST.kind, vhost.metadata.labels):
         resync = shlex.join(["c5c3-orders", "resync", order.workflow_id])
         remedy = f"run `{resync}` so that its order removes the user. If this warning remains, and {remedy}"
     return warn(AREA, text, remedy)

@@ -58,7 +58,7 @@ async def connect(
     """Yields the broker and a session with its management API. Raises `Unreachable`, also for a failed request."""
     try:
         located = await broker.find(management, *ref)
-    except broker.NoBroker as error:
+    except broker.BrokerLookupError as error:
         raise Unreachable(str(error).removesuffix("."), gone=error.gone) from None
     if _is_service(located.bus.management_url) and "KUBERNETES_SERVICE_HOST" not in os.environ:
         # Outside the cluster, the Service name could resolve to another server, which would receive the admin password.

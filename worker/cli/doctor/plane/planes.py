@@ -17,27 +17,27 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from worker.cli import prefixes
-from worker.cli.clients import cause, forbidden
-from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, skip, warn
+from worker.cli.clients import describe_error, is_forbidden
+from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, catch_check_errors, fail, ok, skip, warn
 from worker.cli.doctor.orders import systems
 from worker.cli.doctor.plane import broker_nodes, broker_users, brokers, spelling, stores
 from worker.cli.doctor.plane.stores import AREA, not_ready
 from worker.cli.errors import CommandError
 from worker.cli.keystone import ca_bundle, login, stored_credential
-from worker.cli.names import place, some
+from worker.cli.names import join_truncated, qualified_namespace
 from worker.cli.orders import Order
 from workflows.api import probed_login
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane
 from workflows.api.kinds import CERTIFICATE, CONTROL_PLANE, KORC_DOMAIN, MARIADB, SECRET
-from workflows.api.meta import find
+from workflows.api.meta import find_condition
 from workflows.api.openbao import CLIENT, ONBOARDING
 from workflows.api.prefixes import is_prefix
 from workflows.controlplane import eligibility
-from workflows.controlplane.logins import has_whole_file, password_ref
+from workflows.controlplane.logins import password_ref, uses_clouds_yaml
 from workflows.keystone import korc
 from workflows.logins.clouds import CACERT
 from workflows.reconcile import settings
-from workflows.reconcile.observed import child_of
+from workflows.reconcile.observed import parse_child
 
 _LOGIN_SECONDS = 5
 """Short, because a NetworkPolicy drops packets without an answer."""
@@ -58,30 +58,33 @@ async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
     )
     pending = [part(clusters, plane) for plane in planes for part in parts]
     pending += [brokers.checks(clusters.management, plane, orders) for plane in planes]
-    pending.append(_brokers(clusters.management, planes))
-    pending.append(stores.checks(clusters.management, planes, systems.admitted(orders, planes)))
-    results = await asyncio.gather(*(guarded(AREA, checking) for checking in pending))
+    pending.append(_check_brokers(clusters.management, planes))
+    pending.append(stores.checks(clusters.management, planes, systems.allowed_orders(orders, planes)))
+    results = await asyncio.gather(*(catch_check_errors(AREA, checking) for checking in pending))
     results += map(_check_duplicate_assignments, planes)
     results += map(_unversioned_address, planes)
     results += map(spelling.checks, listed)
     return [check for result in results for check in result]
 
 
-async def _brokers(management: Cluster, planes: Sequence[ControlPlane]) -> list[Check]:
+async def _check_brokers(management: Cluster, planes: Sequence[ControlPlane]) -> list[Check]:
     """Checks the nodes and users of each broker, also if it has no order, because a user can outlive its order."""
     vhosts = await broker_users.vhost_objects(management)
     refs = broker_users.brokers_in_use(planes, vhosts)
     pending = [broker_nodes.checks(management, ref) for ref in refs]
     pending.append(broker_users.checks(management, refs, vhosts))
-    results = await asyncio.gather(*(guarded(AREA, checking) for checking in pending))
+    results = await asyncio.gather(*(catch_check_errors(AREA, checking) for checking in pending))
     return [check for result in results for check in result]
 
 
 def _check_duplicate_assignments(plane: ControlPlane) -> list[Check]:
-    places = [place(namespace, cluster) for namespace, cluster in plane.duplicate_assignments()]
+    places = [qualified_namespace(namespace, cluster) for namespace, cluster in plane.duplicate_assignments()]
     if not places:
         return []
-    text = f"{plane.key}: namespaceAssignments has several entries for {some(places, 20)}; only the first applies"
+    text = (
+        f"{plane.key}: namespaceAssignments has several entries for {join_truncated(places, 20)}; only"
+        f" the first applies"
+    )
     return [warn(AREA, text, f"keep only the first: c5c3-orders plane assign {plane.key} {shlex.join(places[:20])}")]
 
 
@@ -116,7 +119,7 @@ async def _check_ca_bundle_sizes(clusters: Clusters, plane: ControlPlane) -> lis
             remedy = "keep only the certificates that the server's chain needs"
             # A ControlPlane with an external Keystone has no database, so the bundle must be Keystone's.
             if plane.external:
-                remedy += f", and run {settings.plane_update(plane.key, '--cacert FILE')}"
+                remedy += f", and run {settings.plane_update_command(plane.key, '--cacert FILE')}"
             checks.append(fail(AREA, text, remedy))
     return checks
 
@@ -127,7 +130,7 @@ def _bundle_places(plane: ControlPlane) -> list[tuple[str, str, str, str]]:
     _, bundle = plane.keystone_bundle
     if bundle.name:
         places.append(("", plane.namespace, bundle.name, bundle.key or "ca.crt"))
-    elif plane.external and has_whole_file(plane):
+    elif plane.external and uses_clouds_yaml(plane):
         places.append(("", plane.namespace, password_ref(plane)[0], CACERT))
     elif plane.admin_credential_ready:
         places.append(("", plane.namespace, plane.cred_ref["secretName"], CACERT))
@@ -152,7 +155,7 @@ async def _check_admin_credential(clusters: Clusters, plane: ControlPlane) -> li
                 "to resume, remove the ControlPlane's c5c3.io/paused annotation",
             )
         )
-    condition = find(plane.status.conditions, ADMIN_CREDENTIAL_READY)
+    condition = find_condition(plane.status.conditions, ADMIN_CREDENTIAL_READY)
     # A database-only ControlPlane may declare a Keystone that is never deployed. Recognize it by DBCredentialsReady,
     # which is then set manually.
     only_infrastructure = _has_only_infrastructure(plane) or (not plane.external and plane.db_credentials_ready)
@@ -160,7 +163,9 @@ async def _check_admin_credential(clusters: Clusters, plane: ControlPlane) -> li
         return [*checks, ok(AREA, f"{plane.key}: has no admin credential, and provides only databases or vhosts")]
     if condition is None:
         remedy = (
-            settings.serve(plane.namespace) if plane.external else "start the operator that manages this ControlPlane"
+            settings.manage_namespace_hint(plane.namespace)
+            if plane.external
+            else "start the operator that manages this ControlPlane"
         )
         return [
             *checks,
@@ -182,7 +187,7 @@ async def _check_admin_credential(clusters: Clusters, plane: ControlPlane) -> li
                 fail(AREA, text, "check the operator that manages the ControlPlane, which creates this Secret")
             )
     raw = await clusters.management.get(KORC_DOMAIN, plane.namespace, plane.domain_handle)
-    domain = child_of(KORC_DOMAIN, raw) if raw else None
+    domain = parse_child(KORC_DOMAIN, raw) if raw else None
     if domain is None or not korc.up_to_date(domain):
         message = korc.latest_message(domain) if domain else "it does not exist"
         text = f"{plane.key}: the import of its admin domain, Domain {plane.domain_handle}, is not Available: {message}"
@@ -199,7 +204,9 @@ async def _check_application_credential(clusters: Clusters, plane: ControlPlane)
     if record is None or record.has_password:
         return []
     try:
-        async with stored_credential.korcs_cloud(clusters.management, probed_login.as_probed(plane, record)) as cloud:
+        async with stored_credential.korcs_cloud(
+            clusters.management, probed_login.with_verified_credential(plane, record)
+        ) as cloud:
             # Skip the check if the Secret was changed to contain a password after the operator last probed it.
             if cloud.has_password:
                 return []
@@ -215,10 +222,10 @@ async def _check_application_credential(clusters: Clusters, plane: ControlPlane)
         return [skip(AREA, text)]
     checks = []
     if login.is_restricted(token):
-        remedy = f"{login.UNRESTRICT}. Then run {settings.plane_update(plane.key, '--credential')}"
+        remedy = f"{login.UNRESTRICT}. Then run {settings.plane_update_command(plane.key, '--credential')}"
         checks.append(warn(AREA, f"{plane.key}: {login.RESTRICTED}", remedy))
     if can_lapse:
-        checks.append(warn(AREA, f"{plane.key}: {login.INACTIVITY}", login.exemption(cloud, user_id)))
+        checks.append(warn(AREA, f"{plane.key}: {login.INACTIVITY}", login.inactivity_exemption_advice(cloud, user_id)))
     return checks or [ok(AREA, f"{plane.key}: the admin application credential is unrestricted")]
 
 
@@ -242,9 +249,9 @@ async def _check_database(clusters: Clusters, plane: ControlPlane) -> list[Check
             # Another check already reports that mariadb-operator is not installed.
             return checks
         where = f"Keystone's cluster {plane.keystone_cluster}" if plane.keystone_cluster else "the management cluster"
-        text = f"{plane.key}: the shared MariaDB could not be read on {where}: {cause(error)}"
+        text = f"{plane.key}: the shared MariaDB could not be read on {where}: {describe_error(error)}"
         remedy = "check that the cluster is registered and reachable, and has the MariaDB CRD"
-        checks.append(warn(AREA, text, AS_ADMINISTRATOR) if forbidden(error) else fail(AREA, text, remedy))
+        checks.append(warn(AREA, text, AS_ADMINISTRATOR) if is_forbidden(error) else fail(AREA, text, remedy))
     certificate = None
     with suppress(NotServed):
         certificate = await clusters.management.get(CERTIFICATE, plane.namespace, CLIENT)
@@ -258,11 +265,15 @@ async def _check_database(clusters: Clusters, plane: ControlPlane) -> list[Check
 
 def _report_not_onboarded(plane: ControlPlane) -> Check:
     text = f"{plane.key}: DBCredentialsReady is not True"
-    condition = find(plane.status.conditions, DB_CREDENTIALS_READY)
+    condition = find_condition(plane.status.conditions, DB_CREDENTIALS_READY)
     # For this type of ControlPlane, another operator sets the condition, so suggest the onboarding command.
     if not _has_only_infrastructure(plane):
         remedy = f"run {ONBOARDING}, as described in docs/how-to/databases-and-vhosts.md"
         return fail(AREA, text, remedy)
     if condition is None:
-        return fail(AREA, f"{text}, because no operator manages this ControlPlane", settings.serve(plane.namespace))
+        return fail(
+            AREA,
+            f"{text}, because no operator manages this ControlPlane",
+            settings.manage_namespace_hint(plane.namespace),
+        )
     return fail(AREA, f"{text}: {condition.message or condition.reason}")

@@ -23,7 +23,7 @@ _SIMILARITY = 0.75
 
 def checks(raw: Object) -> list[Check]:
     """Warns about each misspelt field of a plane that c5c3-orders would serve. CobaltCore validates its own planes."""
-    if not eligibility.is_servable(raw):
+    if not eligibility.is_manageable(raw):
         return []
     plane = ControlPlane.model_validate(raw)
     return [

@@ -15,15 +15,15 @@ import aiohttp
 
 from activities.clients.errors import NotServed, OpenBaoError
 from activities.clients.kube.cluster import Cluster, Object
-from activities.clients.openbao.stores import bao_of
+from activities.clients.openbao.stores import openbao_address_or_default
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.doctor.orders import systems
-from worker.cli.names import some
+from worker.cli.names import join_truncated
 from worker.cli.orders import Order, conditions_of
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import SECRET_STORE, STORE_KINDS
-from workflows.api.meta import find
+from workflows.api.meta import find_condition
 from workflows.reconcile import settings
 
 AREA = "planes"
@@ -39,13 +39,17 @@ async def checks(management: Cluster, planes: list[ControlPlane], orders: Sequen
     with_store = [plane for plane in planes if await _has_store(management, plane)]
     if not with_store:
         fact = "no ControlPlane has a secret store for OpenBao"
-        remedy = _creating_stores(planes)
-        return [systems.absence(AREA, fact, systems.STORE_DISABLES, needing, remedy, "a secret store for OpenBao")]
+        remedy = _advice_to_create_stores(planes)
+        return [
+            systems.report_missing_system(
+                AREA, fact, systems.STORE_DISABLES, needing, remedy, "a secret store for OpenBao"
+            )
+        ]
     stores = [check for plane in planes for check in await _check_stores(management, plane, needing)]
     return [*stores, *await _check_openbao_servers(management, with_store)]
 
 
-def _creating_stores(planes: Sequence[ControlPlane]) -> str:
+def _advice_to_create_stores(planes: Sequence[ControlPlane]) -> str:
     """Returns the remedy for the missing stores of these planes. `setup-eso-tenant` creates only the default store."""
     steps = []
     if any(plane.has_default_store for plane in planes):
@@ -54,7 +58,9 @@ def _creating_stores(planes: Sequence[ControlPlane]) -> str:
             " `c5c3-orders openbao setup-eso-tenant NAMESPACE --url OPENBAO_URL --kubeconfig FILE`"
         )
     if with_own_store := [plane.key for plane in planes if not plane.has_default_store]:
-        steps.append(f"create the store named in spec.secretStoreRef of {some(with_own_store)}, or correct that field")
+        steps.append(
+            f"create the store named in spec.secretStoreRef of {join_truncated(with_own_store)}, or correct that field"
+        )
     return f"{_WITHOUT_OPENBAO}. If you have OpenBao, {'; '.join(steps)}"
 
 
@@ -83,7 +89,7 @@ async def _check_stores(management: Cluster, plane: ControlPlane, needing: Seque
 
     def subject(of: Sequence[str]) -> str:
         names = [f"{namespace}/{ref['name']}".removeprefix("/") for namespace in of]
-        return f"{plane.key}: {kind.kind} {some(names)}"
+        return f"{plane.key}: {kind.kind} {join_truncated(names)}"
 
     checks = []
     if missing := [namespace for namespace in namespaces if namespace not in stores]:
@@ -92,7 +98,11 @@ async def _check_stores(management: Cluster, plane: ControlPlane, needing: Seque
         hits_all = missing[0] in ("", plane.namespace)
         affected = [order for order in own if hits_all or order.namespace in missing]
         fact = f"{subject(missing)} does not exist"
-        checks.append(systems.absence(AREA, fact, systems.STORE_DISABLES, affected, _creating_stores([plane])))
+        checks.append(
+            systems.report_missing_system(
+                AREA, fact, systems.STORE_DISABLES, affected, _advice_to_create_stores([plane])
+            )
+        )
     faults: dict[str, list[str]] = {}
     for namespace in namespaces:
         message = not_ready(stores[namespace]) if namespace in stores else ""
@@ -101,7 +111,7 @@ async def _check_stores(management: Cluster, plane: ControlPlane, needing: Seque
     remedy = "check External Secrets, and that OpenBao is unsealed and accepts the store's credentials"
     checks += [fail(AREA, f"{subject(where)} is not Ready: {message}", remedy) for message, where in faults.items()]
 
-    place = f" in {some(namespaces)}" if kind is SECRET_STORE else ""
+    place = f" in {join_truncated(namespaces)}" if kind is SECRET_STORE else ""
     return checks or [ok(AREA, f"{plane.key}: {kind.kind} {ref['name']} is Ready{place}")]
 
 
@@ -111,7 +121,7 @@ async def _check_openbao_servers(management: Cluster, planes: list[ControlPlane]
     unusable = []
     for plane in planes:
         try:
-            servers.add((await bao_of(management, plane.store_ref, plane.namespace)).server)
+            servers.add((await openbao_address_or_default(management, plane.store_ref, plane.namespace)).server)
         except OpenBaoError as error:
             # The error matters only for database credentials, because the worker contacts OpenBao directly only for
             # those.
@@ -183,7 +193,7 @@ def _parse_version(body: str) -> str:
 
 def not_ready(raw: Object) -> str:
     """Returns the controller's message on why the object is not Ready. Empty if it is Ready."""
-    ready = find(conditions_of(raw), "Ready")
+    ready = find_condition(conditions_of(raw), "Ready")
     if ready is None:
         return "its controller has not reported a Ready condition yet"
     if ready.status == "True":
