@@ -6,7 +6,6 @@ from contextlib import suppress
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster, namespaces_of
-from worker.cli.clients import describe_error
 from worker.cli.names import join_truncated, qualified_namespace
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import NAMESPACE
@@ -35,27 +34,20 @@ async def registration_problem(clusters: Clusters, prefix: str, cluster: str) ->
     # Other checks report a registration that is missing or cannot be read.
     with suppress(ClusterError, BadKubeconfig, UnregisteredCluster):
         if cluster and namespaces_of(await clusters.registration(cluster)) is not None:
-            return (
-                f"{qualified_namespace(prefix, cluster)} applies only to the namespaces that the"
-                f" cluster's registration lists"
-            )
+            return f"{prefix}@{cluster} applies only to the namespaces that the cluster's registration lists"
     return ""
 
 
 async def _existing_namespaces(clusters: Clusters, plane: ControlPlane, prefix: str, cluster: str) -> str:
+    subject = qualified_namespace(prefix, cluster)
     try:
         listed = await (await clusters.get(cluster)).list(NAMESPACE, metadata_only=True)
-    except (ClusterError, BadKubeconfig, UnregisteredCluster) as error:
-        return (
-            f"warning: check which namespaces match {qualified_namespace(prefix, cluster)} with"
-            f" `kubectl get namespaces`, because"
-            f" listing them failed: {describe_error(error)}"
-        )
+    except (ClusterError, BadKubeconfig, UnregisteredCluster):
+        # This is normal for a target cluster, whose registration has no permission to list namespaces.
+        where = f"cluster {cluster}" if cluster else "the management cluster"
+        return f"To see which existing namespaces match {subject}, run `kubectl get namespaces` on {where}"
     matches = []
     for name in sorted(namespace["metadata"]["name"] for namespace in listed["items"]):
         if prefix in matching_entry_names(name, plane.namespace) and (entry := plane.assignment(name, cluster)):
             matches.append(name if entry.namespace == prefix else f"{name} (keeps the entry {entry.namespace})")
-    return (
-        f"Existing namespaces that match {qualified_namespace(prefix, cluster)}:"
-        f" {join_truncated(matches, _MOST_LISTED) or 'none'}"
-    )
+    return f"Existing namespaces that match {subject}: {join_truncated(matches, _MOST_LISTED) or 'none'}"

@@ -26,7 +26,7 @@ DELIVERY_REFUSED = "DeliveryRefused"
 
 POLICY_ADVICE = "If the policy requires a label, add it to spec.secret.labels"
 """`explain` recognizes a denied Secret by these words, because its reason is that of any failed request."""
-IF_DENIED = f"{POLICY_ADVICE}. Add a required annotation to spec.secret.annotations"
+IF_DENIED = f"{POLICY_ADVICE}. If it requires an annotation, use spec.secret.annotations"
 
 _DELIVERING = (
     kinds.KEYSTONE_USER,

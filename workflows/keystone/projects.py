@@ -13,6 +13,7 @@ from workflows.api.child import Child
 from workflows.api.controlplane import BUILT_IN_SERVICES, ControlPlane
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.plane_spec import AllowedProject
+from workflows.api.prefixes import is_prefix
 from workflows.keystone import lookup
 from workflows.keystone.provision import adoption
 from workflows.reconcile.naming import keystone_name_key
@@ -102,6 +103,13 @@ def is_project_allowed(plane: ControlPlane, order: OrderRef, project_id: str) ->
 def assign_command(order: OrderRef, plane: ControlPlane, name: str, domain_name: str) -> str:
     """Returns the command with which the platform team allows an existing project for the order's namespace."""
     place = f"{order.namespace}@{order.cluster}" if order.cluster else order.namespace
+    entry = plane.assignment(order.namespace, order.cluster)
+    if entry and is_prefix(entry.namespace) and entry.allowed_roles:
+        # The command creates an entry that overrides the prefix, so it has to repeat the roles. If the prefix allows
+        # more than roles, the command is left as it is, and then reports everything that the namespace would lose.
+        allows_more = entry.allowed_groups or entry.allowed_projects or entry.allow_catalog_entries
+        if not allows_more:
+            place = quote(f"{place}={','.join(entry.allowed_roles)}")
     options = [_format_cli_option("--project", name)]
     if domain_name != plane.admin_domain:
         options.append(_format_cli_option("--project-domain", domain_name))

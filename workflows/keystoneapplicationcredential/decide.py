@@ -109,7 +109,7 @@ def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | Non
             message = (
                 f"Cannot create a new credential while KeystoneRoleAssignment {assignment['metadata']['name']!r}"
                 f" assigns the role {role!r}, which ControlPlane {inputs.order.plane_key} no longer allows. Delete"
-                " that KeystoneRoleAssignment."
+                " that KeystoneRoleAssignment. If it is the user's last role, first order an allowed one."
             )
             return not_ready(reasons.CREDENTIAL_READY, reasons.ROLE_NOT_ALLOWED, message, REFRESH_SECONDS)
     if all(map(_is_deleting, bound)):

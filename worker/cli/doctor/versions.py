@@ -137,7 +137,8 @@ def report_unknown_versions(checks: Sequence[Check], *, outside: bool = False) -
         return [skip(AREA, f"versions not checked, because these components run outside the cluster: {names}")]
     ranges = ", ".join(f"{system.name} {system.supported}" for system in systems)
     remedy = (
-        f"supported versions: {ranges}. Reading image versions requires permission to list Deployments and StatefulSets"
+        f"supported versions: {ranges}. Image versions can be read only for components that run in this cluster, and"
+        " with permission to list Deployments and StatefulSets"
     )
     return [warn(AREA, f"unknown versions: {names}", remedy)]
 

@@ -133,10 +133,11 @@ async def unassign(
         consents.unassign(entries)
         consents.withdraw_services(withdraw_services)
         if not fall_back_to_prefix and (still_allowed := consents.left_under_prefix(entries)):
+            has_edits = any(change.effect is not EditEffect.NONE for change in consents.changes)
+            option = ". To let the prefix apply, add --fall-back-to-prefix" if has_edits else ""
             raise CommandError(
                 f"nothing was changed, because {'; '.join(still_allowed)}. To cut off a namespace, use"
-                " `c5c3-orders revoke`. To restrict it, assign it with fewer roles. To let the prefix apply, add"
-                " --fall-back-to-prefix"
+                f" `c5c3-orders revoke`. To restrict it, assign it with fewer roles{option}"
             )
 
     edited, plane = await _apply_edit(target, edit)

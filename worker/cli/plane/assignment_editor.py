@@ -138,7 +138,7 @@ class AssignmentEditor:
                 self._record_change(
                     assignment,
                     EditEffect.NONE,
-                    f"{self._describe_missing_entry(assignment)}{self._other_entries_remark(assignment)}",
+                    f"{self._describe_missing_entry(assignment)}{self._other_entries_remark(assignment, whole)}",
                 )
             elif assignment.has_parts:
                 entry = dict(before)
@@ -154,7 +154,7 @@ class AssignmentEditor:
                 count = len(self.entries)
                 self.entries = [entry for entry in self.entries if not _matches(entry, assignment)]
                 duplicates = _duplicates_remark(count - len(self.entries) - 1)
-                other_entries = self._other_entries_remark(assignment)
+                other_entries = self._other_entries_remark(assignment, whole)
                 text = f"unassigned; it had {_describe_permissions(before)}{duplicates}{other_entries}"
                 self._record_change(assignment, EditEffect.UNASSIGNED, text)
 
@@ -242,19 +242,18 @@ class AssignmentEditor:
         else:
             self._record_change(assignment, EditEffect.NONE, f"unchanged, with {_describe_permissions(entry)}")
 
-    def _other_entries_remark(self, assignment: Assignment) -> str:
+    def _other_entries_remark(self, assignment: Assignment, removed: Sequence[Assignment]) -> str:
         """Returns a remark such as "; still assigned: shop@edge" for the entries that the user may have meant too.
 
-        These are the namespace's entries on other clusters and, for a prefix, the more specific entries.
+        These are the entries that match the namespace on any cluster and, for a prefix, the more specific entries.
+        Entries that the same command removes are omitted.
         """
         names = matching_entry_names(assignment.namespace, self.namespace)
         places = []
         for entry in self.entries:
-            if _cluster(entry) == assignment.cluster:
-                is_related = assignment.namespace in matching_entry_names(entry["namespace"], self.namespace)
-            else:
-                is_related = entry["namespace"] in names
-            if is_related:
+            is_more_specific = assignment.namespace in matching_entry_names(entry["namespace"], self.namespace)
+            is_related = entry["namespace"] in names or (is_more_specific and _cluster(entry) == assignment.cluster)
+            if is_related and not any(_matches(entry, other) for other in removed):
                 places.append(_qualified_namespace(entry))
         return f"; still assigned: {', '.join(dict.fromkeys(places))}" if places else ""
 

@@ -149,7 +149,7 @@ def same_name_on_other_clusters(all_plans: Sequence[RevokePlan]) -> list[str]:
     request = all_plans[0].request
     planes = (plane for plan in all_plans for plane in plan.planes)
     clusters = {cluster for plane in planes for cluster in _assigned_clusters(plane, request.namespace)}
-    return [qualified_namespace(request.namespace, cluster) for cluster in sorted(clusters - {request.cluster})]
+    return [f"{request.namespace}@{cluster or MANAGEMENT}" for cluster in sorted(clusters - {request.cluster})]
 
 
 def _assigned_clusters(plane: ControlPlane, namespace: str) -> set[str]:

@@ -27,8 +27,8 @@ from workflows.reconcile.ownership import describe_foreign_child, includes
 from workflows.reconcile.verdict import Verdict, not_ready
 
 IF_SOURCE_DENIED = (
-    f"{POLICY_ADVICE}. Add a required annotation to the order's metadata.annotations, because this internal Secret"
-    " does not get spec.secret.annotations"
+    f"{POLICY_ADVICE}. If it requires an annotation, use the order's metadata.annotations, because this internal"
+    " Secret does not get spec.secret.annotations"
 )
 
 _STALE_PAUSE = timedelta(seconds=10)

@@ -74,7 +74,8 @@ async def test_unassign_removes_only_the_entries_that_it_names(cluster):
 
 
 async def test_entry_and_its_prefix_can_be_removed_together(cluster):
-    await cli("plane unassign cloud/cp pr-18 pr-*")
+    result = await cli("plane unassign cloud/cp pr-18 pr-*")
+    assert "still assigned: pr-*" not in result.stdout
     assert await entries(cluster) == ENTRIES[2:]
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from workflows.api.controlplane import ControlPlane, parse_plane_for_namespace
+from workflows.keystone.projects import assign_command
+from workflows.reconcile.order import OrderRef
 
 ENTRIES = [
     {"namespace": "pr-*", "allowedRoles": ["short"]},
@@ -36,3 +38,11 @@ def test_exact_entry_wins_and_then_the_longest_prefix_on_the_same_cluster(entrie
     for plane in (ControlPlane.model_validate(raw), parse_plane_for_namespace(raw, namespace, cluster)):
         entry = plane.assignment(namespace, cluster)
         assert (entry and entry.allowed_roles) == roles
+
+
+@pytest.mark.parametrize(("more", "argument"), [({}, "pr-17=short"), ({"allowCatalogEntries": True}, "pr-17")])
+def test_suggested_command_repeats_the_roles_of_a_prefix_only_if_nothing_else_would_be_lost(more, argument):
+    raw = {"metadata": {"name": "cp", "namespace": "cloud"}, "spec": {"namespaceAssignments": [ENTRIES[0] | more]}}
+    order = OrderRef(kind="KeystoneProject", namespace="pr-17", name="shop")
+    command = assign_command(order, ControlPlane.model_validate(raw), "shop", "Default")
+    assert command == f"c5c3-orders plane assign cp -n cloud {argument} --project shop"
