@@ -182,7 +182,7 @@ class _Wire(OpenBaoConnection):
         super().__init__(bao, cast(Any, None), "jwt", seconds, until)
         self._engine = engine
 
-    def _answer(self, method: str, path: str, body: Body | None, seconds: float) -> tuple[int, bytes]:
+    def _send_following_redirect(self, method: str, path: str, body: Body | None, seconds: float) -> tuple[int, bytes]:
         if not self._engine.up:
             raise ConnectionRefusedError("connection refused")
         if latency := self._engine.latency:

@@ -43,6 +43,6 @@ def test_exact_entry_wins_and_then_the_longest_prefix_on_the_same_cluster(entrie
 @pytest.mark.parametrize(("more", "argument"), [({}, "pr-17=short"), ({"allowCatalogEntries": True}, "pr-17")])
 def test_suggested_command_repeats_the_roles_of_a_prefix_only_if_nothing_else_would_be_lost(more, argument):
     raw = {"metadata": {"name": "cp", "namespace": "cloud"}, "spec": {"namespaceAssignments": [ENTRIES[0] | more]}}
-    order = OrderRef(kind="KeystoneProject", namespace="pr-17", name="shop")
+    order = OrderRef(kind="KeystoneProject", cluster="", namespace="pr-17", name="shop")
     command = assign_command(order, ControlPlane.model_validate(raw), "shop", "Default")
     assert command == f"c5c3-orders plane assign cp -n cloud {argument} --project shop"
