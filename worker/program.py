@@ -27,7 +27,7 @@ from activities.step.options import StepOptions
 from worker import assembly, health, versions
 from worker.checks import check_cluster, wait_for_standalone_handover
 from worker.runtime import temporal
-from worker.runtime.startup import CannotStart, StopRequested, on_stop_signal, unless_stopped
+from worker.runtime.startup import CannotStart, StopRequested, on_stop_signal, run_or_cancel_on_stop
 from worker.runtime.telemetry import providers as telemetry
 from worker.settings import WorkerSettings
 from workflows.declaration.kind import Registry
@@ -80,9 +80,11 @@ async def _serve(
         readiness.set_step("checking the management cluster")
         clusters = Clusters(await connect_management(settings.kubeconfig), settings.clusters_namespace)
         stack.push_async_callback(clusters.close)
-        await unless_stopped(stop, check_cluster(clusters.management, settings, registry))
+        await run_or_cancel_on_stop(stop, check_cluster(clusters.management, settings, registry))
 
-        await unless_stopped(stop, wait_for_standalone_handover(clusters.management, settings, readiness.set_step))
+        await run_or_cancel_on_stop(
+            stop, wait_for_standalone_handover(clusters.management, settings, readiness.set_step)
+        )
         await serve(settings, registry, providers, clusters, readiness, stop)
 
 
@@ -101,8 +103,10 @@ async def serve(
     identity = f"worker@{socket.gethostname()}:{os.getpid()}"
     async with AsyncExitStack() as stack:
         readiness.set_step(f"waiting for Temporal at {settings.temporal_address}")
-        client = await unless_stopped(stop, temporal.connect(settings, identity=identity, runtime=providers.runtime))
-        await unless_stopped(stop, temporal.check_search_attributes(client))
+        client = await run_or_cancel_on_stop(
+            stop, temporal.connect(settings, identity=identity, runtime=providers.runtime)
+        )
+        await run_or_cancel_on_stop(stop, temporal.check_search_attributes(client))
 
         openbao = OpenBao(settings.service_account_token_file)
         options = _step_options(settings)

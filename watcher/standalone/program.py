@@ -47,7 +47,7 @@ from worker import program as worker
 from worker.cli import kubeconfig
 from worker.runtime import start, temporal
 from worker.runtime.installation import RUN, Installation
-from worker.runtime.startup import CannotStart, StopRequested, on_stop_signal, unless_stopped
+from worker.runtime.startup import CannotStart, StopRequested, on_stop_signal, run_or_cancel_on_stop
 from worker.runtime.telemetry import providers
 from workflows.declaration.kind import Registry
 from workflows.registry import served_kinds
@@ -93,7 +93,7 @@ class _StandaloneProcess:
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._request_stop)
         code = 0
         try:
-            clusters = await unless_stopped(self._stop, self._start())
+            clusters = await run_or_cancel_on_stop(self._stop, self._start())
         except StopRequested:
             _log.info("stop requested during startup")
         except Exception as error:

@@ -80,7 +80,7 @@ def on_stop_signal(callback: Callable[[], None]) -> None:
         asyncio.get_running_loop().add_signal_handler(number, callback)
 
 
-async def unless_stopped(stop: asyncio.Event, work: Coroutine[Any, Any, T]) -> T:
+async def run_or_cancel_on_stop(stop: asyncio.Event, work: Coroutine[Any, Any, T]) -> T:
     """Returns the result of `work`, or cancels it and raises `StopRequested` if `stop` is set first."""
     task = asyncio.create_task(work)
     stopped = asyncio.create_task(stop.wait())

@@ -146,8 +146,8 @@ def detach_from_grant(children: Manifests, seen: Observed) -> tuple[Write, ...]:
     for child in seen.of_kind(KORC_ROLE_ASSIGNMENT):
         if not children.marks.sweeps(child.kind, child.metadata) or adoption.keeps_resource_on_delete(child):
             continue
-        # Remove the child's credential while detaching it. Otherwise, K-ORC would grant the role again, even if the
-        # owning order has just revoked it.
+        # Invalidate the child's `cloudCredentialsRef` while detaching it. Otherwise, K-ORC would grant the role again,
+        # even if the owning order has just revoked it.
         writes.append(detach(child) if child.deleting else detach_without_login(child, _LEFT))
     for revoking in revocation.revocations(children.marks, seen):
         writes.append(write(WriteOperation.DELETE, revoking.child(PROBE)))

@@ -87,7 +87,7 @@ def is_due(children: Manifests, user: Child, at: datetime | None, reported: int 
     """True if the rotation that is scheduled for `at` may begin. `reported` is the generation in the order's status."""
     if at is None or at > now:
         return False
-    # Wait until the status and Keystone have the User's current generation. Until then, `at` refers to the rotation
-    # that has just happened.
+    # Wait until Keystone has the current password and the order's status reports it. Until then, `at` refers to the
+    # rotation that has just happened.
     current = passwords.generation_of(user)
     return reported == current and passwords.is_applied(children, user, current)

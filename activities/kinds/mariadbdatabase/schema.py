@@ -112,7 +112,8 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: SchemaRemoval) 
     except OpenBaoError as error:
         if not error.closed or ctx.inputs.order.status.get("roleName"):
             raise
-        # OpenBao's database connection does not allow the roles of orders, so this order never created a schema.
+        # The database connection rejects this order's OpenBao role, and the status records no role, so the order
+        # never created a schema.
         _log.info("nothing to drop, because the order never created a schema: %s", error, extra=_log_fields(ctx))
         return SchemaDisposition.KEPT
 
@@ -151,7 +152,9 @@ async def clean_up_dropped_schema(ctx: DatabaseContext, session: Session, leavin
             raise
 
 
-async def settle_claim(ctx: DatabaseContext, guard: WriteGuard, claim_name: str, fate: SchemaDisposition) -> None:
+async def release_or_retain_claims(
+    ctx: DatabaseContext, guard: WriteGuard, claim_name: str, fate: SchemaDisposition
+) -> None:
     """Deletes the order's claims. If `fate` is `KEPT`, the schema's claim stays, so a re-created order gets it back.
 
     Claims are deleted by the order's labels, so those labels are first removed from the claim that stays.

@@ -59,7 +59,7 @@ async def _check_orders(clusters: Clusters, clients: CliClients, namespace: str)
         ]
     results = []
     due = [order for order in listed.orders if not order.awaits_turn] + orders.missed_turn(listed.orders)
-    if unserved := [order for order in due if _is_overlooked(order)]:
+    if unserved := [order for order in due if _is_first_status_overdue(order)]:
         names = _join_order_names(unserved)
         text = f"no status on {names}, so c5c3-orders is down or does not watch namespace {namespace}"
         results.append(fail(AREA, text, "contact your platform team"))
@@ -72,7 +72,7 @@ async def _check_orders(clusters: Clusters, clients: CliClients, namespace: str)
     return [*results, ok(AREA, f"{ready} of {len(listed.orders)} orders in {namespace} are Ready")]
 
 
-def _is_overlooked(order: Order) -> bool:
+def _is_first_status_overdue(order: Order) -> bool:
     return not order.reasons and order.created is not None and order.created < datetime.now(UTC) - _PATIENCE
 
 

@@ -115,7 +115,7 @@ class AssignmentEditor:
             entry = dict(before or _new_entry(assignment))
             if assignment.roles and set(assignment.roles) != set(_roles(entry)):
                 entry["allowedRoles"] = list(assignment.roles)
-            if assignment.groups and self._with_domain(assignment.groups) != self._with_domain(_groups(entry)):
+            if assignment.groups and self._with_domain(assignment.groups) != self._with_domain(_allowed_groups(entry)):
                 entry["allowedGroups"] = [_group_fields(group) for group in assignment.groups]
             for project in assignment.projects:
                 if not ids_given:
@@ -144,8 +144,8 @@ class AssignmentEditor:
                 entry = dict(before)
                 if set(assignment.roles) & set(_roles(before)):
                     entry["allowedRoles"] = [role for role in _roles(before) if role not in assignment.roles]
-                kept = self._groups_except(_groups(before), assignment.groups)
-                if kept != _groups(before):
+                kept = self._groups_except(_allowed_groups(before), assignment.groups)
+                if kept != _allowed_groups(before):
                     entry["allowedGroups"] = [_group_fields(group) for group in kept]
                 for project in assignment.projects:
                     _remove_project(entry, project._replace(domain=project.domain or self.domain))
@@ -219,7 +219,7 @@ class AssignmentEditor:
     ) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
         """Returns the roles, groups and project IDs that only `before` allows."""
         roles = tuple(role for role in _roles(before) if role not in _roles(entry))
-        groups = tuple(map(str, self._groups_except(_groups(before), _groups(entry))))
+        groups = tuple(map(str, self._groups_except(_allowed_groups(before), _allowed_groups(entry))))
         kept_ids = {project.id for project in _projects(entry)}
         return roles, groups, tuple(project.id for project in _projects(before) if project.id not in kept_ids)
 
@@ -310,7 +310,7 @@ def _roles(entry: Entry) -> list[str]:
     return list(entry.get("allowedRoles") or ())
 
 
-def _groups(entry: Entry) -> list[GroupName]:
+def _allowed_groups(entry: Entry) -> list[GroupName]:
     return [GroupName(group["name"], group.get("domainName", "")) for group in entry.get("allowedGroups") or ()]
 
 
@@ -349,7 +349,7 @@ def _reject_same_name_project(assignment: Assignment, allowed: Iterable[ProjectN
 
 def _reject_addition_to_prefix(entry: Entry, prefix: Entry) -> None:
     """Raises CommandError if an apparent addition, such as `pr-17 --group ops`, would remove all roles."""
-    is_addition = _groups(entry) or _projects(entry) or entry.get("allowCatalogEntries")
+    is_addition = _allowed_groups(entry) or _projects(entry) or entry.get("allowCatalogEntries")
     if is_addition and _roles(prefix) and not _roles(entry):
         with_roles = shlex.quote(f"{_qualified_namespace(entry)}={','.join(_roles(prefix))}")
         raise CommandError(
@@ -381,7 +381,7 @@ def _matches(entry: Entry, assignment: Assignment) -> bool:
 
 def _describe_permissions(entry: Entry) -> str:
     rights = [f"the roles {','.join(_roles(entry))}" if _roles(entry) else "no roles"]
-    if groups := _groups(entry):
+    if groups := _allowed_groups(entry):
         rights.append(f"the groups {', '.join(repr(str(group)) for group in groups)}")
     if projects := _projects(entry):
         rights.append(f"the projects {', '.join(f'{project} ({project.id})' for project in projects)}")

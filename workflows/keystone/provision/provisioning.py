@@ -307,7 +307,7 @@ def _check_safe_to_wake_korc(
         if korc.was_just_fetched(child, seen.now):
             # Skip the drift check, because K-ORC created the resource only seconds ago.
             return None
-    return updates.check_before_write(probed, child, wanted, seen, failure)
+    return updates.check_drift_before_write(probed, child, wanted, seen, failure)
 
 
 def _check_search_by_name(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:

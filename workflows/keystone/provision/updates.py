@@ -20,7 +20,7 @@ from workflows.keystone.provision.probing import ManagedResource
 from workflows.reconcile.observed import Body, Observed, mention
 
 
-def check_before_write(
+def check_drift_before_write(
     probed: ManagedResource, child: Child, wanted: Body, seen: Observed, failure: ChildState | None = None
 ) -> ChildState | None:
     """Reads the resource from Keystone by its id. Returns None once it is safe to write the child.
@@ -74,7 +74,7 @@ def check_deleted_in_keystone(probed: ManagedResource, child: Child, wanted: Bod
     """
     if not korc.is_deleted_in_keystone(child):
         return None
-    obstacle = check_before_write(probed, child, wanted, seen)
+    obstacle = check_drift_before_write(probed, child, wanted, seen)
     if obstacle is None:
         message = (
             f"{probed.wording.subject} was reported missing, but exists in Keystone. Waiting for K-ORC to refresh its"

@@ -40,9 +40,9 @@ def decide_endpoint(wanted: Body, children: Manifests, seen: Observed, joins: Ma
     state = decide_child(wanted, children.marks, seen, joins)
     if any(due.act is WriteOperation.WAKE for due in state.writes):
         # This write retries after a K-ORC error. Keep reporting that error while the endpoint is checked for drift.
-        return updates.check_before_write(probed, live, wanted, seen, failure=state) or state
+        return updates.check_drift_before_write(probed, live, wanted, seen, failure=state) or state
     if any(_makes_korc_write(due, live) for due in state.writes):
-        return updates.check_before_write(probed, live, wanted, seen) or state
+        return updates.check_drift_before_write(probed, live, wanted, seen) or state
     if state.writes:
         return state
     state = (
@@ -60,7 +60,7 @@ def check_endpoint_unchanged(wanted: Body, live: Child, children: Manifests, see
     Otherwise it returns the wait for that import, or the change: another URL, interface, region or `enabled`.
     """
     probed = _managed_endpoint(wanted, children)
-    return _check_region(probed, live, children, seen) or updates.check_before_write(probed, live, wanted, seen)
+    return _check_region(probed, live, children, seen) or updates.check_drift_before_write(probed, live, wanted, seen)
 
 
 def _check_region(probed: ManagedResource, live: Child, children: Manifests, seen: Observed) -> ChildState | None:

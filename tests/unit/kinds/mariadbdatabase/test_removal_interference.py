@@ -104,7 +104,9 @@ async def test_name_of_a_schema_without_a_key_stays_claimed_while_access_may_be_
     frees_name: bool,
     adds_key: bool,
 ) -> None:
-    settle, free, add_key = (stub(monkeypatch, data, name) for name in ("settle_claim", "_free_name", "add_key"))
+    settle, free, add_key = (
+        stub(monkeypatch, data, name) for name in ("release_or_retain_claims", "_free_name", "add_key")
+    )
     ctx = database_context()
     leaving = replace(await schema.find_schema(ctx, ctx.management, seen()), fate=fate)
     if "users left" in state:

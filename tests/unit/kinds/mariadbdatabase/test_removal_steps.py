@@ -107,13 +107,15 @@ async def test_another_orders_claim_is_not_changed() -> None:
     await claims.claim(ctx.management, "openstack", "claim", "another order", dict.fromkeys(ctx.marks.labels, "other"))
     assert not await has_written(ctx, schema.add_key(ctx, ctx.guard, "claim"))
     for fate in (SchemaDisposition.KEPT, SchemaDisposition.RELEASED):
-        assert not await has_written(ctx, schema.settle_claim(ctx, ctx.guard, "claim", fate))
+        assert not await has_written(ctx, schema.release_or_retain_claims(ctx, ctx.guard, "claim", fate))
 
 
 @clock.virtual
 async def test_claim_and_record_of_unrevoked_users_are_written_only_under_the_guard() -> None:
     ctx = database_context()
-    await writes_only_under_guard(ctx, lambda ctx: schema.settle_claim(ctx, ctx.guard, "claim", SchemaDisposition.KEPT))
+    await writes_only_under_guard(
+        ctx, lambda ctx: schema.release_or_retain_claims(ctx, ctx.guard, "claim", SchemaDisposition.KEPT)
+    )
     await writes_only_under_guard(ctx, lambda ctx: schema.add_key(ctx, ctx.guard, "claim"))
     await writes_only_under_guard(ctx, lambda ctx: unrevoked.start_wait(ctx, ctx.guard, None))
     record = await unrevoked.read(ctx)
