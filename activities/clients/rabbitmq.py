@@ -93,7 +93,7 @@ def _classify_tls_error(error: BaseException) -> BrokerUnreachable | None:
 
 
 async def log_in(to: Address, vhost: str, user: str, password: str, trust: TlsVerification | None) -> None:
-    """Checks a login by opening the vhost and closing it again. Raises `BrokerLoginRejected` or `BrokerUnreachable`.
+    """Checks a password by opening and closing the vhost. Raises `BrokerLoginRejected` or `BrokerUnreachable`.
 
     It uses the AMQP library of oslo.messaging, so that it behaves like the order's clients. Like them, it trusts the
     system's authorities only if `trust` has no certificates. `trust` is None without TLS.

@@ -1,4 +1,4 @@
-"""Serves the planes that an earlier release has made Ready, before logins were recorded (`workflows.api.probed_login`).
+"""Supports ControlPlanes that became Ready before admin credentials were recorded (`workflows.api.probed_login`).
 
 Such a plane has a True `AdminCredentialReady` and no record, until its first probe after the upgrade.
 """

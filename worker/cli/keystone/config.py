@@ -64,7 +64,7 @@ class AdminCloud:
 
 
 def load(name: str | None, interface: str | None = None) -> AdminCloud:
-    """Returns the login of the cloud `name`, or of OS_CLOUD or the OS_* variables.
+    """Returns the credential of the cloud `name`, or of OS_CLOUD or the OS_* variables.
 
     Raises CommandError if it is unusable.
     """
@@ -207,7 +207,7 @@ def _join_names(clouds: list[str]) -> str:
 
 
 def _auth_fields(config: Mapping[str, Any]) -> dict[str, str]:
-    """Returns the fields of a cloud's login, such as `username`. Raises CommandError if a plane cannot use them.
+    """Returns a cloud's credential fields, such as `username`. Raises CommandError if they are unusable.
 
     openstacksdk puts the values of OS_* variables at the top level of `config`. They override those under `auth`.
     """

@@ -66,7 +66,7 @@ class AdminIdentity:
 
 
 def admin_of(cloud: AdminCloud, token: AccessInfoV3) -> AdminIdentity:
-    """Returns the admin that the token belongs to. Raises CommandError if a plane could not work with this login."""
+    """Returns the admin that the token belongs to. Raises CommandError if a ControlPlane cannot use it."""
     if not token.project_scoped:
         raise CommandError(
             f"the token of {token.username!r} is not scoped to a project: add project_name, such as admin"

@@ -29,7 +29,7 @@ async def record_of(management: Cluster, plane: ControlPlane) -> probed_login.Pr
 
 @asynccontextmanager
 async def korcs_cloud(management: Cluster, plane: ControlPlane) -> AsyncIterator[AdminCloud]:
-    """Yields the login that K-ORC uses for the plane. Raises CommandError."""
+    """Yields the credential that K-ORC uses for the ControlPlane. Raises CommandError."""
     name = plane.managed_cred_ref["secretName"]
     secret = await management.get(SECRET, plane.namespace, name)
     if secret is None:
@@ -40,7 +40,7 @@ async def korcs_cloud(management: Cluster, plane: ControlPlane) -> AsyncIterator
 
 @contextmanager
 def cloud_in(encoded: Mapping[str, str], cloud_name: str) -> Iterator[AdminCloud]:
-    """Yields the login in a Secret's data, with its CA in a temporary file. Raises CommandError."""
+    """Yields the credential in a Secret's data, with its CA in a temporary file. Raises CommandError."""
     data = {key: b64decode(value) for key, value in encoded.items()}
     with NamedTemporaryFile(suffix=".crt") as authority:
         authority.write(data.get(CACERT, b""))
