@@ -46,8 +46,8 @@ async def first_database(cluster):
     page = HOW_TO / "first-database.md"
     (values,) = blocks(page, "yaml")
     cluster.sh("cat > values.yaml", stdin=values.text)
-    create_objects, *rest = (block.text for block in blocks(page, "sh"))
-    cluster.sh(create_objects)
+    create_issuer, create_objects, *rest = (block.text for block in blocks(page, "sh"))
+    cluster.sh(create_issuer + create_objects)
     await optional.describe_servers(cluster.stack)
     return cluster.sh("".join(rest))
 
