@@ -1,4 +1,4 @@
-"""The kinds that c5c3-orders manages. The worker, the watcher and the CLI receive this registry as an argument."""
+"""The kinds that c5c3-orders manages. The worker and the watcher receive this registry as an argument."""
 
 from collections.abc import Collection
 

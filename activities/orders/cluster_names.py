@@ -18,7 +18,7 @@ from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Registration, UnregisteredCluster, namespaces_of
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import LEASE
-from workflows.declaration.kind import Registry
+from workflows.declaration.kind import DeclaredKinds
 from workflows.declaration.owners import namespace_label
 from workflows.reconcile.naming import order_from_labels
 from workflows.reconcile.order import OrderRef, holder_of
@@ -53,7 +53,7 @@ class ClaimOwnerUnreachable(Exception):
 class ClusterNames:
     """Finds the names under which an order's target cluster is, or was, registered."""
 
-    def __init__(self, clusters: Clusters, registry: Registry) -> None:
+    def __init__(self, clusters: Clusters, registry: DeclaredKinds) -> None:
         self._registry = registry
         self._clusters = clusters
         self._listed: list[Registration] = []

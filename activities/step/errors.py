@@ -13,7 +13,8 @@ from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
 from activities.clients.errors import ClusterError, ClusterOutage, OpenBaoError, Overloaded, StepError
 from activities.projection.errors import ChangedBack, StepExpired, StepObsolete
-from workflows.reconcile.payloads import MOVED, OPENBAO, RETRY
+from workflows.reconcile.payloads import MOVED, OPENBAO
+from workflows.reconcile.retries import RETRY
 
 _log = logging.getLogger(__name__)
 

@@ -1,7 +1,7 @@
 """A command's connections: to clusters by the user's kubeconfig, to Temporal by the worker's settings.
 
 Connections are lazy, so a command depends only on the systems that it uses. So are the imports of Temporal's client and
-of the workflows, which take longer than the whole of `list`.
+of the kinds' declarations, which take longer than the whole of `list`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,9 @@ import dataclasses
 import getpass
 import logging
 import os
+import pkgutil
 import socket
+import sys
 import traceback
 from contextlib import AsyncExitStack
 from functools import cached_property
@@ -31,7 +33,7 @@ from workflows.api.kinds import Kind
 if TYPE_CHECKING:
     from temporalio.client import Client
 
-    from workflows.declaration.kind import Registry
+    from workflows.declaration.kind import DeclaredKinds, OrderKind
 
 _log = logging.getLogger(__name__)
 
@@ -43,15 +45,15 @@ def describe_error(error: Exception) -> str:
 
     The text of an unexpected error is left out, because it may quote a credential.
     """
-    if isinstance(error, BadKubeconfig | UnregisteredCluster | ClusterError | CommandError) or _is_temporal_error(
-        error
-    ):
+    if isinstance(error, BadKubeconfig | UnregisteredCluster | ClusterError | CommandError) or is_temporal_error(error):
         return str(error)
     _log.debug("%s", "".join(traceback.format_tb(error.__traceback__)))
     return f"unexpected data ({type(error).__name__}); check the server's address, or set C5C3_LOG_LEVEL=debug"
 
 
-def _is_temporal_error(error: Exception) -> bool:
+def is_temporal_error(error: Exception) -> bool:
+    if "temporalio" not in sys.modules:
+        return False
     from temporalio.service import RPCError
 
     from activities.clients.encryption import CannotOpen
@@ -95,7 +97,7 @@ class CliClients:
 
     def __init__(
         self,
-        registry: Registry | None,
+        registry: DeclaredKinds | None,
         settings: CommandLineSettings,
         kubeconfig: Path | None,
         context: str | None,
@@ -129,18 +131,26 @@ class CliClients:
 
     @cached_property
     def kinds(self) -> dict[str, Kind]:
-        """The resources of the kinds of order, by name. Unlike `registry`, this imports no workflow."""
+        """The resources of the kinds of order, by name. Unlike `registry`, this imports no declaration."""
         if self._given_registry is not None:
             return self._given_registry.resources
         return {kind.kind: kind for kind in arguments.KINDS}
 
     @cached_property
-    def registry(self) -> Registry:
+    def registry(self) -> DeclaredKinds:
         if self._given_registry is not None:
             return self._given_registry
         with importing():
-            from workflows.registry import with_planes
-        return with_planes(self.settings.plane_namespaces)
+            from workflows.declared import ALL_KINDS
+        return ALL_KINDS
+
+    def declaration(self, kind: str) -> OrderKind:
+        """Returns the same as `registry[kind]`, without importing the other kinds."""
+        if self._given_registry is not None:
+            return self._given_registry[kind]
+        with importing():
+            declared: OrderKind = pkgutil.resolve_name(f"workflows.{kind.lower()}.kind:KIND")
+        return declared
 
     async def clusters(self) -> Clusters:
         """Returns the management cluster and its registrations. Raises BadKubeconfig."""
@@ -170,6 +180,18 @@ class CliClients:
                 converter = None if self.settings.payload_keys_dir else keyless
                 self._client = await temporal.connect(self.settings, identity=identity, wait=False, converter=converter)
             return self._client
+
+    async def reaches_temporal(self) -> bool:
+        """True if the user has given Temporal's address, and that server responds."""
+        if not self.names_temporal:
+            return False
+        from worker.runtime.temporal import TemporalUnusable
+
+        try:
+            await self.temporal()
+        except TemporalUnusable:
+            return False
+        return True
 
     def link(self, workflow_id: str, run_id: str) -> str:
         """Returns the URL of the run's timeline in the Temporal UI. Empty if no UI is configured."""

@@ -1,6 +1,6 @@
 """Runs a command's function, which prints its result and returns the exit code, or raises an error.
 
-Only the module of that function is imported. `list` and `wait` thereby do without Temporal and the workflows.
+Only the module of that function is imported, so only a command that connects to Temporal loads its SDK.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ import pkgutil
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from worker.cli.clients import CliClients, CommandLineSettings, describe_error, settings
+from worker.cli.clients import CliClients, CommandLineSettings, describe_error, is_temporal_error, settings
 from worker.cli.errors import CommandError
 from worker.runtime.start import allow_deep_objects, importing
 from worker.settings import BadSettings
 from workflows.reconcile.order import OrderRef
 
 if TYPE_CHECKING:
-    from workflows.declaration.kind import Registry
+    from workflows.declaration.kind import DeclaredKinds
 
 T = TypeVar("T")
 
@@ -46,7 +46,7 @@ _SETTINGS = ("temporal_address", "temporal_namespace", "task_queue", "operator_n
 """Options that override the setting of the same name."""
 
 
-def run(name: str, registry: Registry | None, params: dict[str, Any]) -> Any:
+def run(name: str, registry: DeclaredKinds | None, params: dict[str, Any]) -> Any:
     """Runs a command with its parsed parameters. Raises CommandError for any failure."""
     loaded = checked_settings(**{option: params.pop(option, None) for option in _SETTINGS})
     logging.basicConfig(level=logging.ERROR, format="%(message)s")
@@ -84,8 +84,9 @@ def run_connected(clients: CliClients, work: Callable[[], Awaitable[T]]) -> T:
     except (CommandError, BrokenPipeError):
         raise
     except Exception as error:
-        from temporalio.service import RPCError
+        if is_temporal_error(error):
+            from temporalio.service import RPCError
 
-        if isinstance(error, RPCError):
-            raise CommandError(f"Temporal at {clients.settings.temporal_address}: {error.message}") from None
+            if isinstance(error, RPCError):
+                raise CommandError(f"Temporal at {clients.settings.temporal_address}: {error.message}") from None
         raise CommandError(describe_error(error)) from None

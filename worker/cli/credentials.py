@@ -44,7 +44,7 @@ async def run(clients: CliClients, *, ref: OrderRef, key: str) -> int:
 
 async def read_delivered_secret(clients: CliClients, ref: OrderRef) -> dict[str, str]:
     """Returns the data of the order's Secret, in base64. Raises CommandError if the order has delivered none."""
-    kind = clients.registry[ref.kind]
+    kind = clients.declaration(ref.kind)
     name = delivered_name(ref)
     if not _delivers_secret(kind, ref, name):
         others = ", ".join(other.name for other in clients.registry if _delivers_secret(other, ref, name))

@@ -26,7 +26,8 @@ from temporalio.service import HttpConnectProxyConfig, KeepAliveConfig, RPCError
 from yarl import URL
 
 from activities.clients import proxies
-from activities.clients.encryption import NONE, Sealed
+from activities.clients.encryption import Sealed
+from activities.clients.payload_keys import NONE
 from worker.runtime import credentials
 from worker.runtime.credentials import BadCredentials
 from worker.runtime.telemetry.tracing import Tracing

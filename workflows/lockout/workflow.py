@@ -14,7 +14,7 @@ from temporalio import workflow
 with workflow.unsafe.imports_passed_through():
     from workflows.lockout import contract
     from workflows.lockout.contract import LeaseRef, NextPass
-    from workflows.reconcile.payloads import RETRY
+    from workflows.reconcile.retries import RETRY
 
 _PASSES = 40
 """How often a run executes the activity before it continues as new. This keeps its history below 500 events."""

@@ -17,7 +17,7 @@ from temporalio.testing import WorkflowEnvironment
 
 from tests.support.flows.world import FakeWorld, Hook
 from tests.support.waiting import until
-from workflows.reconcile import payloads
+from workflows.reconcile import payloads, retries
 from workflows.reconcile.order import CHANGED, RESYNC
 from workflows.reconcile.payloads import PollInput
 from workflows.run.state import Described, RunState
@@ -189,6 +189,6 @@ def let_step_time_out(world: FakeWorld, monkeypatch: pytest.MonkeyPatch) -> Hook
     async def restore() -> None:
         monkeypatch.setattr(payloads, "START_TO_CLOSE", usual)
 
-    monkeypatch.setattr(payloads, "RETRY", payloads.ONCE)
+    monkeypatch.setattr(retries, "RETRY", retries.ONCE)
     world.hold = {**world.hold, "admit": shorten}
     return restore

@@ -11,7 +11,7 @@ from tests.support.flows.databases import DatabaseWorld, delivered, there, waits
 from tests.support.flows.server import Serve
 from tests.support.waiting import until
 from workflows.mariadbdatabase import reasons
-from workflows.reconcile import payloads
+from workflows.reconcile import retries
 from workflows.reconcile.payloads import RemovalOutcome
 
 
@@ -100,7 +100,7 @@ async def test_other_errors_appear_on_ready_and_leave_the_other_conditions_uncha
 @pytest.mark.row("M29")
 @pytest.mark.parametrize("openbao", [True, False])
 async def test_role_name_is_in_the_status_although_the_step_failed_later(serve, openbao, monkeypatch) -> None:
-    monkeypatch.setattr(payloads, "RETRY", payloads.ONCE)
+    monkeypatch.setattr(retries, "RETRY", retries.ONCE)
     world = DatabaseWorld("named")
     error = OpenBaoError("no answer") if openbao else ClusterError("applying Database", 403, "Forbidden", "no right")
     error.known = {"roleName": "order.openstack.named"}

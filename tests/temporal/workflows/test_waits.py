@@ -17,7 +17,7 @@ from tests.support.waiting import until
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.keystoneproject.decide import decide
-from workflows.reconcile import payloads
+from workflows.reconcile import retries
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Observed
 from workflows.run.state import RunState
@@ -178,7 +178,7 @@ async def test_day_old_error_is_retried_every_half_hour_until_the_order_is_edite
 ) -> None:
     world = FakeWorld("old-error")
     world.find = ClusterError("applying Project", 500, "InternalError", "a webhook is down")
-    monkeypatch.setattr(payloads, "RETRY", replace(payloads.RETRY, maximum_attempts=2))
+    monkeypatch.setattr(retries, "RETRY", replace(retries.RETRY, maximum_attempts=2))
     async with serve(world) as flow:
         await flow.send_signal(run_state=RunState(failures=9, stuck_since=datetime.now(UTC) - timedelta(days=1)))
         assert await interval(flow) == pytest.approx(1800, abs=1)

@@ -16,7 +16,9 @@ from click.testing import CliRunner
 from worker.cli import FILES, arguments, commands
 from worker.cli.__main__ import main
 from worker.cli.arguments import Selection
+from worker.cli.clients import CliClients, settings
 from worker.cli.verbs import ClusterCommand
+from workflows.declared import ALL_KINDS
 from workflows.registry import with_planes
 
 VERBS = ("explain", "describe", "wait", "credentials", "resync", "rotate", "refresh", "pause", "unpause")
@@ -278,7 +280,7 @@ def test_list_and_wait_import_neither_temporal_nor_the_workflows(tmp_path: Path)
         for words in ("list", "wait ksproj a/b", "wait ksuser --all -n a"):
             with contextlib.suppress(SystemExit):
                 main(words.split(), prog_name="c5c3-orders")
-        print({"temporalio", "workflows.registry", "hvac", "openstack", "keystoneauth1"} & set(sys.modules))
+        print({"temporalio", "workflows.declaration.kind", "hvac", "openstack", "keystoneauth1"} & set(sys.modules))
     """
     (tmp_path / "config").write_text(
         "{current-context: c, contexts: [{name: c, context: {cluster: c, user: u}}],"
@@ -291,6 +293,9 @@ def test_list_and_wait_import_neither_temporal_nor_the_workflows(tmp_path: Path)
 
 def test_the_command_line_has_the_kinds_of_the_registry_and_a_function_for_each_command() -> None:
     assert set(arguments.KINDS) == set(with_planes(()).resources.values())
+    assert list(ALL_KINDS) == list(with_planes(()))
+    clients = CliClients(None, settings(), None, None)
+    assert all(clients.declaration(kind.name) is kind for kind in ALL_KINDS)
     verbs = {name for name, command in main.commands.items() if isinstance(command, ClusterCommand)}
     assert set(commands._FUNCTIONS) == verbs | {"names"}
     assert all(callable(pkgutil.resolve_name(f"worker.cli.{name}")) for name in commands._FUNCTIONS.values())

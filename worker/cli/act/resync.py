@@ -11,7 +11,7 @@ from rich.console import Console
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig
 from worker.cli import orders, show
-from worker.cli.act import updates
+from worker.cli.act import fallback
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder, timeout_with_progress
 from worker.cli.clients import CliClients
 from worker.cli.errors import CommandError, print_stderr
@@ -21,7 +21,6 @@ from workflows.keystone import findings
 from workflows.reconcile.conditions import READY
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import Verdict
-from workflows.run import display
 from workflows.run.schedule import ReconcileResult
 from workflows.run.state import Described
 
@@ -56,11 +55,11 @@ async def _resync(clients: CliClients, ref: OrderRef, seconds: float | None) -> 
     """Requests a full reconciliation and, if `seconds` is given, waits for its result. Raises CommandError."""
     try:
         subject = await SelectedOrder.read(clients, ref)
-        if await updates.is_needed(clients, subject):
+        if await fallback.is_needed(clients, subject):
             return await _resync_via_temporal(clients, ref, seconds)
         await _request_resync(subject)
     except (BadKubeconfig, ClusterError) as error:
-        if not await updates.can_replace(clients, error):
+        if not await fallback.can_replace(clients, error):
             raise
         return await _resync_via_temporal(clients, ref, seconds)
     if seconds is None:
@@ -107,6 +106,8 @@ def _is_released(subject: SelectedOrder) -> bool:
 
 
 async def _resync_via_temporal(clients: CliClients, ref: OrderRef, seconds: float | None) -> ResyncResult:
+    from worker.cli.act import updates
+
     if seconds is None:
         await updates.signal_resync(clients, ref)
         return ResyncResult(order=ref.workflow_id)
@@ -139,7 +140,7 @@ async def _once_answered(clients: CliClients, ref: OrderRef, seconds: float) -> 
 def _describe_from_status(subject: SelectedOrder) -> Described:
     """Returns the result of the last reconciliation, as far as the status has it."""
     order = subject.order
-    phase = display.phase(ReconcileResult(tearing_down=subject.gone or order.deleting is not None))
+    phase = ReconcileResult(tearing_down=subject.gone or order.deleting is not None).phase
     if _is_released(subject):
         return Described(order=subject.ref.workflow_id, phase=phase, note="Nothing is left to do for this order.")
     conditions = orders.conditions_of(subject.raw)

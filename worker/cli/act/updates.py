@@ -8,43 +8,14 @@ from typing import Any, TypeVar
 from temporalio.client import Client, WorkflowUpdateFailedError, WorkflowUpdateRPCTimeoutOrCancelledError
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.clients.kube.clusters import BadKubeconfig
-from worker.cli.act.annotations import SelectedOrder, timeout_with_progress
-from worker.cli.clients import CliClients, is_forbidden
+from worker.cli.act.annotations import timeout_with_progress
+from worker.cli.clients import CliClients
 from worker.cli.errors import CommandError
 from worker.cli.explain import runs
 from worker.cli.orders import age
-from worker.runtime.temporal import TemporalUnusable
 from workflows.reconcile.order import RESYNC, OrderRef
 
 Response = TypeVar("Response")
-
-
-async def can_replace(clients: CliClients, error: Exception) -> bool:
-    """True if a request that failed with `error` can be sent through Temporal instead of as an annotation.
-
-    That is so if the user has no kubeconfig or may not write the order, and has named a Temporal that answers.
-    """
-    lacks_access = isinstance(error, BadKubeconfig) or is_forbidden(error)
-    return lacks_access and await _is_available(clients)
-
-
-async def is_needed(clients: CliClients, subject: SelectedOrder) -> bool:
-    """True if the request must go through Temporal, because the order's CRD is too old for requests by annotation.
-
-    It is False unless the user has named a Temporal that answers.
-    """
-    return clients.names_temporal and await subject.cannot_answer() and await _is_available(clients)
-
-
-async def _is_available(clients: CliClients) -> bool:
-    if not clients.names_temporal:
-        return False
-    try:
-        await clients.temporal()
-    except TemporalUnusable:
-        return False
-    return True
 
 
 async def signal_resync(clients: CliClients, ref: OrderRef) -> None:

@@ -28,7 +28,7 @@ from worker.cli.keystone.config import AdminCloud
 from workflows.api import probed_login
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_GROUP
-from workflows.declaration.kind import Registry
+from workflows.declaration.kind import DeclaredKinds
 from workflows.reconcile import gates
 
 CONFIRM_SECONDS = 5.0
@@ -75,7 +75,7 @@ async def run_audit(
     """
     cloud = config.load(os_cloud) if os_cloud else None
     clusters = await clients.clusters()
-    registry = Registry(*(workflow for workflow in clients.registry.workflows if workflow.kind.removal))
+    registry = DeclaredKinds(*(kind for kind in clients.registry if kind.removal))
     shared_types = clients.settings.shared_types
     audit = _Audit(
         clusters, registry, plane, cloud, shared_types, accepted or AcceptedAccess(), *clients.cluster_options
@@ -118,7 +118,7 @@ class _Audit:
     """One audit. `plane`, `cloud`, `kubeconfig` and `context` come from the command's options."""
 
     clusters: Clusters
-    registry: Registry
+    registry: DeclaredKinds
     plane: str | None
     cloud: AdminCloud | None
     shared_types: Collection[str]
@@ -254,7 +254,7 @@ def _select_planes(planes: list[ControlPlane], wanted: str | None, *, one: bool)
 
 
 def _find_orders_without_children(
-    inventory: Inventory, planes: list[ControlPlane], registry: Registry
+    inventory: Inventory, planes: list[ControlPlane], registry: DeclaredKinds
 ) -> Iterator[AuditFinding]:
     """Reports Ready orders that have none of their K-ORC children, which the watcher should have repaired."""
     keys = {plane.key for plane in planes}

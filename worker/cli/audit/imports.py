@@ -16,9 +16,9 @@ from worker.cli.keystone.lists import Row
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
+from workflows.declared import ORDER_KINDS
 from workflows.keystone import korc
 from workflows.reconcile.naming import keystone_name_key
-from workflows.registry import REGISTRY
 
 BY_NAME = {kinds.KORC_ROLE: "role", kinds.KORC_KEYSTONE_GROUP: "group", kinds.KORC_DOMAIN: "domain"}
 """The kinds of children that search for a name, each with its noun."""
@@ -30,7 +30,7 @@ def projects(children: Sequence[OwnedChild]) -> Iterator[OwnedChild]:
         child = owned.child
         if child.kind != kinds.KORC_PROJECT or not child.spec.get("import") or not child.status.id:
             continue
-        prefix = REGISTRY[owned.ref.kind].marks(owned.ref, "").prefix
+        prefix = ORDER_KINDS[owned.ref.kind].marks(owned.ref, "").prefix
         # Match the exact name to exclude the order's probes, which also import projects.
         if child.metadata.name == f"{prefix}project":
             yield owned

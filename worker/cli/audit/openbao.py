@@ -26,7 +26,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CLUSTER_SECRET_STORE, MARIADB_DATABASE, PUSH_SECRET, STORE_KINDS
 from workflows.api.openbao import ENGINE
 from workflows.children.state import command_to_recreate
-from workflows.declaration.kind import Registry
+from workflows.declaration.kind import DeclaredKinds
 
 _IF_OURS = "Unless it belongs to another management cluster"
 _FOLDERS = {"openstack/keystone": "service-accounts/", "openstack/rabbitmq": ""}
@@ -74,7 +74,7 @@ def client() -> hvac.Client | None:
 
 
 async def audit_openbao(
-    bao: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], inventory: Inventory, registry: Registry
+    bao: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], inventory: Inventory, registry: DeclaredKinds
 ) -> ComparisonResult:
     """Finds the database roles and backups that are missing or left over.
 
@@ -114,7 +114,7 @@ def _list_keys(bao: hvac.Client, path: str) -> list[str]:
 
 
 def _check_database_roles(
-    bao: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, registry: Registry
+    bao: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, registry: DeclaredKinds
 ) -> Iterator[AuditFinding]:
     """Reports each MariaDBDatabase without its role in OpenBao, and each such role without an order."""
     roles = set(_list_keys(bao, f"{ENGINE}/roles"))

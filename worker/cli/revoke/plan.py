@@ -23,7 +23,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE
 from workflows.api.lockout import NAMESPACE_LABEL, Lockout
 from workflows.api.prefixes import is_prefix, matching_entry_names
-from workflows.declaration.kind import Registry
+from workflows.declaration.kind import DeclaredKinds
 from workflows.reconcile.order import OrderRef
 
 
@@ -60,7 +60,7 @@ class RevokePlan:
 
 async def plan_revocation(
     clusters: Clusters,
-    registry: Registry,
+    registry: DeclaredKinds,
     namespace: str,
     cluster: str,
     plane: str,

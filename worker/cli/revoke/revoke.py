@@ -27,7 +27,7 @@ from worker.cli.revoke.projects import Project
 from workflows.api.kinds import LEASE, MARIADB_DATABASE
 from workflows.api.lockout import WHOLE_ORDER, AccessEntry, Lockout, LockoutPhase
 from workflows.api.meta import Model
-from workflows.declaration.kind import Registry
+from workflows.declaration.kind import DeclaredKinds
 from workflows.declaration.steps import cutoffs_for
 
 _POLL_SECONDS = 0.5
@@ -144,7 +144,7 @@ async def run(
     return 0 if result.complete else 1
 
 
-def _preview(registry: Registry, planned: Sequence[RevokePlan], others: Sequence[str]) -> list[str]:
+def _preview(registry: DeclaredKinds, planned: Sequence[RevokePlan], others: Sequence[str]) -> list[str]:
     lines = []
     for plan in planned:
         request = plan.request

@@ -124,9 +124,9 @@ def _condition_type(clients: CliClients, kind: str, typed: str) -> str:
     Raises CommandError if it is unknown.
     """
     if typed.lower() == READY.lower():
-        # Return early in the usual case, to avoid the slow import of the registry.
+        # Return early in the usual case, to avoid the slow import of the kind's declaration.
         return READY
-    types = {type_.lower(): type_ for type_ in (READY, *clients.registry[kind].condition_types)}
+    types = {type_.lower(): type_ for type_ in (READY, *clients.declaration(kind).condition_types)}
     if typed.lower() not in types:
         raise CommandError(f"a {kind} has no condition {typed!r}, only {', '.join(types.values())}", 2)
     return types[typed.lower()]
@@ -193,7 +193,7 @@ async def _read_obstacle(clients: CliClients, awaited: _AwaitedOrder) -> str:
 def _warn_of_rotation(clients: CliClients, ref: OrderRef, order: orders.Order) -> None:
     if not rotations.has_ever_requested_rotation(order):
         return
-    kind = clients.registry[ref.kind]
+    kind = clients.declaration(ref.kind)
     if rotations.waits_for_rotation(order, kind):
         in_grace = kind.credential is not None and kind.credential(order.spec, order.status).waits
         cause = " for a grace period to end" if in_grace else ""

@@ -28,7 +28,7 @@ from workflows.api.kinds import (
     SECRET_STORE,
     Kind,
 )
-from workflows.declaration.kind import Registry
+from workflows.declaration.kind import DeclaredKinds
 from workflows.reconcile.naming import REFERENCE_LEASE, WATCHER_LEASE
 
 AREA = "management"
@@ -38,7 +38,7 @@ _UNUSED_NAME = "c5c3-orders-doctor"
 
 
 async def checks(
-    cluster: Cluster, settings: CommandLineSettings, registry: Registry, orders: Sequence[Order]
+    cluster: Cluster, settings: CommandLineSettings, registry: DeclaredKinds, orders: Sequence[Order]
 ) -> list[Check]:
     namespace = settings.operator_namespace
     others = [

@@ -22,7 +22,7 @@ from worker.cli.orders import OrderList
 from worker.cli.reads import in_batches, list_control_planes
 from worker.runtime.installation import Installation
 from workflows.api.controlplane import ControlPlane
-from workflows.declaration.kind import Registry
+from workflows.declaration.kind import DeclaredKinds
 
 AREA = "targets"
 _WIDEN = "add the namespace to the `namespaces` key of Secret {}. Until then, its Database objects are not watched"
@@ -31,7 +31,7 @@ _NETWORK_POLICY = (
 )
 
 
-async def checks(clusters: Clusters, registry: Registry, installed: Installation | None) -> list[Check]:
+async def checks(clusters: Clusters, registry: DeclaredKinds, installed: Installation | None) -> list[Check]:
     names = await clusters.registered()
     if not names:
         return [ok(AREA, "no target cluster is registered")]
@@ -66,7 +66,7 @@ def deduplicate_orders(listed: OrderList, names: Sequence[str]) -> tuple[OrderLi
 
 
 async def _check_cluster(
-    clusters: Clusters, registry: Registry, name: str, planes: list[ControlPlane], silent: Sequence[str]
+    clusters: Clusters, registry: DeclaredKinds, name: str, planes: list[ControlPlane], silent: Sequence[str]
 ) -> list[Check]:
     try:
         cluster = await clusters.get(name)

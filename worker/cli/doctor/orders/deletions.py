@@ -13,7 +13,7 @@ from worker.cli.names import join_truncated, qualified_namespace
 from worker.cli.orders import Order, OrderList, age
 from worker.cli.reads import in_batches
 from workflows.api.requests import RESYNC_REQUESTED
-from workflows.declaration.kind import Registry
+from workflows.declaration.kind import DeclaredKinds
 from workflows.reconcile.conditions import PAUSED
 
 AREA = "orders"
@@ -39,7 +39,7 @@ def check_stuck_deletions(orders: Sequence[Order], seconds: float) -> list[Check
     return checks or [ok(AREA, f"no deletion has been pending for longer than {seconds:g} s")]
 
 
-async def without_namespace(clusters: Clusters, registry: Registry, orders: Sequence[Order]) -> Places:
+async def without_namespace(clusters: Clusters, registry: DeclaredKinds, orders: Sequence[Order]) -> Places:
     """Returns the orders whose namespace no longer exists."""
     places: Places = {}
     for order in orders:

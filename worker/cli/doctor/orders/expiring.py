@@ -14,12 +14,12 @@ from worker.cli.orders import Order
 from worker.cli.rotations import describe_expiry, expiry_of_order
 from workflows.api.kinds import LEASE
 from workflows.api.lockout import LABELS, Lockout
-from workflows.declaration.kind import Registry
+from workflows.declaration.kind import DeclaredKinds
 
 AREA = "orders"
 
 
-async def checks(management: Cluster, orders: Sequence[Order], registry: Registry) -> list[Check]:
+async def checks(management: Cluster, orders: Sequence[Order], registry: DeclaredKinds) -> list[Check]:
     """Returns one warning for credentials that expire soon and one for expired ones, each with the earliest first."""
     now = datetime.now(UTC)
     endangered: list[tuple[datetime, Order]] = []

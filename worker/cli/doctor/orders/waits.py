@@ -15,7 +15,7 @@ from worker.cli.orders import Order, conditions_of
 from worker.cli.rotations import waits_for_rotation
 from workflows.api.controlplane import is_paused
 from workflows.api.kinds import CONTROL_PLANE, KORC_GROUP
-from workflows.declaration.kind import OrderKind, Registry
+from workflows.declaration.kind import DeclaredKinds, OrderKind
 from workflows.keystone import korc
 from workflows.reconcile.conditions import READY
 from workflows.reconcile.gates import ACCESS_REVOKED
@@ -24,7 +24,7 @@ AREA = "orders"
 _LONG_WAIT = timedelta(minutes=5)
 
 
-def checks(orders: Sequence[Order], registry: Registry) -> list[Check]:
+def checks(orders: Sequence[Order], registry: DeclaredKinds) -> list[Check]:
     """Returns one warning for each cause and not for each order, because an outage concerns many orders."""
     served = [order for order in orders if order.kind in registry.resources]
     unanswered = [order for order in served if _waits_for_keystone(order, registry[order.kind])]
