@@ -12,6 +12,7 @@ tests/e2e/outages/test_taking_access.py runs it. test_placement.py runs the serv
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -21,7 +22,7 @@ import yaml
 
 from deploy.local.demo import orders
 from tests import ROOT
-from tests.support.pages import Block, blocks, pages, steps
+from tests.support.pages import Block, blocks, blocks_under, commands_under, pages, steps
 from tests.support.stack.people import editor
 from tests.support.stack.samples import placed
 from tests.support.stack.shell import Shell
@@ -76,6 +77,17 @@ def manifests(*of_pages: Path) -> list[Block]:
     return [block for page in of_pages for block in blocks(page, "yaml") if not block.excused]
 
 
+def manifest(kind: str, name: str, **spec: object) -> str:
+    """Returns an order for the demo's external ControlPlane."""
+    spec["controlPlaneRef"] = {"name": "cp-ext", "namespace": "openstack-ext"}
+    return yaml.safe_dump({"apiVersion": "c5c3.io/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec})
+
+
+async def wait_for_reason(reader: Shell, order: str, condition: str, reason: str) -> None:
+    path = f'{{.status.conditions[?(@.type=="{condition}")].reason}}'
+    await reader.run(f"kubectl wait {order} --timeout=2m --for=jsonpath='{path}'={reason}")
+
+
 async def follow_and_leave_nothing(reader: Shell, page: Path) -> str:
     """Follows a page that orders examples of its own, and checks that it has deleted them."""
     examples = "---\n".join(block.text for block in manifests(page))
@@ -110,6 +122,139 @@ async def test_commands_in_each_kinds_docs_page_print_the_output_shown_there(
     results = await asyncio.gather(*runs, return_exceptions=True)
     failures = [str(result) for result in results if isinstance(result, BaseException)]
     assert not failures, "\n\n".join(failures)
+
+
+async def test_explain_finds_a_misspelled_reference_and_waiting_orders_recover(tenant, demonstration):
+    def orders_with(role_project):
+        owner = {"userRef": {"name": "shop-owner"}}
+        return "---\n".join(
+            [
+                manifest("KeystoneProject", "stats"),
+                manifest(
+                    "KeystoneRoleAssignment", "stats-member", **owner, projectRef={"name": role_project}, role="member"
+                ),
+                manifest("KeystoneApplicationCredential", "stats-app", **owner, projectRef={"name": "stats"}),
+            ]
+        )
+
+    faulty, fixed = orders_with("stast"), orders_with("stats")
+    try:
+        await tenant.run("kubectl -n team-ext apply -f -", faulty)
+        await wait_for_reason(tenant, "-n team-ext ksrole/stats-member", "AssignmentReady", "ProjectNotFound")
+        await wait_for_reason(tenant, "-n team-ext ksappcred/stats-app", "CredentialReady", "NoRoleOnProject")
+        table = await tenant.run("kubectl get c5c3 -n team-ext -o wide")
+        assert re.search("ProjectNotFound +KeystoneProject team-ext/stast does not exist", table)
+        assert re.search("NoRoleOnProject +No KeystoneRoleAssignment", table)
+        await tenant.follow(blocks_under(HOW_TO / "troubleshoot.md", "Find the root cause", "sh"))
+
+        await tenant.run("kubectl -n team-ext delete ksrole/stats-member && kubectl -n team-ext apply -f -", fixed)
+        await tenant.run("c5c3-orders wait -n team-ext -f -", fixed)
+    finally:
+        await tenant.run("kubectl -n team-ext delete --ignore-not-found -f -", fixed)
+
+
+async def test_order_for_a_deployment_delivers_the_openstack_variables(tenant, demonstration):
+    order, _ = blocks_under(HOW_TO / "consumers.md", "Use the Secret in a Deployment", "yaml")
+    try:
+        await tenant.run("kubectl apply -f - && c5c3-orders wait ksappcred/shop-web -n team-ext", order.text)
+        secret = yaml.safe_load(await tenant.run("kubectl -n team-ext get secret shop-web-credentials -o yaml"))
+        assert set(secret["data"]) == {
+            *("OS_APPLICATION_CREDENTIAL_ID", "OS_APPLICATION_CREDENTIAL_SECRET", "OS_AUTH_TYPE", "OS_AUTH_URL"),
+            *("OS_CACERT", "OS_IDENTITY_API_VERSION", "OS_INTERFACE", "OS_REGION_NAME"),
+            *("application_credential_id", "application_credential_secret", "cacert", "clouds.yaml"),
+        }
+    finally:
+        await tenant.run("kubectl delete --ignore-not-found -f -", order.text)
+
+
+async def test_audit_fails_for_a_disabled_project_and_prints_the_fix(shell, demonstration):
+    await shell.run("openstack --os-cloud admin project set --disable reporting")
+    try:
+        output = await shell.run('c5c3-orders audit --plane openstack/cp || echo "exit code $?"')
+    finally:
+        await shell.run("openstack --os-cloud admin project set --enable reporting")
+    assert "disabled: KeystoneProject:team-a/reporting" in output
+    assert "openstack project set --enable" in output
+    assert output.endswith("exit code 1\n")
+
+
+async def test_ordered_project_accepts_a_unified_limit(shell, demonstration):
+    await shell.run("""
+        export OS_CLOUD=admin
+        project=$(kubectl -n team-ext get ksproj/shop -o jsonpath='{.status.projectID}')
+        default=$(openstack registered limit create pages --service reports --default-limit 10 -f value -c id)
+        limit=$(openstack limit create pages --service reports --project "$project" --resource-limit 20 -f value -c id)
+        openstack limit delete "$limit"
+        openstack registered limit delete "$default"
+    """)
+
+
+async def test_list_shows_the_orders_of_a_target_cluster(shell, demonstration):
+    _, *rows = (await shell.run("c5c3-orders list --cluster edge-1")).splitlines()
+    assert [row.split()[1:3] for row in rows] == [
+        ["team-a/edge-reporting@edge-1", "True"],
+        ["team-a/edge-db@edge-1", "True"],
+    ]
+
+
+@pytest.fixture
+async def existing_project(shell):
+    """Creates the namespaces and the project of existing-projects.md, with two members. Yields the project's ID."""
+    await shell.run("kubectl create namespace books && kubectl create namespace library")
+    yield await shell.run("""
+        export OS_CLOUD=admin
+        openstack domain create corp >/dev/null
+        project=$(openstack project create books --domain corp --tag production -f value -c id)
+        openstack role add member --project "$project" --user "$(openstack user create alice --domain corp \\
+            --password "$(openssl rand -hex 16)" -f value -c id)"
+        editors=$(openstack group create editors --domain corp -f value -c id)
+        openstack role add reader --project "$project" --group "$editors"
+        printf %s "$project"
+    """)
+    await shell.run("""
+        export OS_CLOUD=admin
+        c5c3-orders plane unassign cp-ext -n openstack-ext books library
+        kubectl delete namespace books library --wait=false
+        openstack domain set corp --disable
+        openstack domain delete corp
+    """)
+
+
+async def test_existing_projects_can_be_used_moved_renamed_and_recovered(real_stack, shell, existing_project):
+    async def follow(heading):
+        return await shell.run("cd\n" + "".join(commands_under(HOW_TO / "existing-projects.md", heading)))
+
+    members = await real_stack.keystone.assignments(project=existing_project)
+    assert existing_project in await follow("Use an existing project")
+    credentials = "c5c3-orders credentials ksappcred/books -n books"
+    await shell.run(f"{credentials} > ~/login.yaml && {credentials} cacert > ~/cacert")
+    log_in = "OS_CLIENT_CONFIG_FILE=~/login.yaml OS_CACERT=~/cacert openstack --os-cloud books token issue"
+    assert existing_project in await shell.run(log_in)
+
+    assert "is also assigned to books" in await follow("Move a project")
+    await shell.run(f"! {log_in}")
+
+    await shell.run(f"openstack --os-cloud admin project set {existing_project} --name novels")
+    drift = await shell.run("! c5c3-orders resync ksproj/books -n library")
+    assert "ChangedInKeystone" in drift
+    assert f"openstack project set --name=books {existing_project}" in drift
+    await follow("Accept a rename")
+    await shell.run("""
+        kubectl delete -f ~/books.yaml
+        c5c3-orders new team books -n library --plane openstack-ext/cp-ext \\
+            --existing --project-domain corp --project novels | kubectl apply -f -
+        kubectl -n library wait ksappcred/books --for=condition=Ready --timeout=2m
+    """)
+
+    atlas = manifest("KeystoneProject", "atlas", deletionPolicy="Retain")
+    await shell.run("kubectl -n library apply -f - && c5c3-orders wait ksproj/atlas -n library", atlas)
+    await shell.run("kubectl -n library delete ksproj/atlas && kubectl -n library apply -f -", atlas)
+    await wait_for_reason(shell, "-n library ksproj/atlas", "ProjectReady", "ProjectCollision")
+    assert "was created by an order" in await follow("Recover a retained project")
+
+    await shell.run("kubectl -n library delete c5c3 --all && openstack --os-cloud admin project delete atlas")
+    assert len(members) == 2
+    assert await real_stack.keystone.assignments(project=existing_project) == members
 
 
 async def test_the_tenants_tutorial_runs_in_one_shell(tenant: Shell) -> None:
