@@ -34,10 +34,21 @@ async def test_each_documented_way_of_taking_access_away_ends_that_access(real_s
     async def logins():
         return [bool(await order.logs_in()) for order in (user, credential)]
 
-    await shell.follow([revoke])
+    output = " ".join((await shell.follow([revoke])).split())
+    for text in (
+        "KeystoneUser shop-owner: disable its user",
+        "KeystoneRoleAssignment shop-developers: withdraw its roles",
+        "revoked KeystoneApplicationCredential shop-app: application credentials",
+        "Roles that were not granted by an order still work",
+        "the group keeps or regains that role",
+        "Existing tokens may work",
+        "The tenant can delete its orders",
+        "To restore access: c5c3-orders revoke team-ext --undo",
+    ):
+        assert text in output
     assert await real_stack.keystone.assignments(user=(await user.status())["userID"]) == []
     assert await logins() == [False, False]
-    await shell.follow([undo])
+    assert "Restored access for namespace team-ext." in await shell.follow([undo])
     assert await logins() == [True, True]
 
     for order, commands in zip((credential, user), leaks, strict=True):

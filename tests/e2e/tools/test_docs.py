@@ -47,6 +47,22 @@ TENANTS_TERMINAL = {"OS_CLIENT_CONFIG_FILE": "", "COLUMNS": "88"}
 """A tenant has no administrator's clouds.yaml. The site shows 88 columns without scrolling."""
 RUN_BY_OTHER_TESTS = {TUTORIAL, TUTORIAL.with_name("service.md"), *ORDER_KINDS, HOW_TO / "take-access-away.md"}
 PAGES = [page for page in pages() if steps(page) and page not in RUN_BY_OTHER_TESTS]
+ALSO_PRINTED = {
+    HOW_TO / "planes.md": (
+        "maps: assigned, with the roles member,reader warning: there is no namespace maps yet",
+        "maps: now has the roles member,reader and the groups 'developers'",
+        "maps: unassigned; it had the roles member,reader and the groups 'developers'",
+        "Orders that are no longer allowed are frozen",
+        "Their credentials expire",
+    ),
+    HOW_TO / "rotate.md": (
+        "The previous credential works until its grace period is over",
+        "Tokens of the old credential may work until the caches",
+        "created between the backup and the restore are not revoked",
+    ),
+    HOW_TO / "troubleshoot.md": ("KeystoneProject:team-ext/shop is Ready ProjectReady True",),
+}
+"""Output that a page's commands must print, although the page does not show it."""
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="session")
@@ -111,7 +127,9 @@ async def test_every_shell_command_in_a_docs_page_runs_successfully(
     page: Path, shell: Shell, tenant: Shell, demonstration: None
 ) -> None:
     reader = tenant if page in FOR_TENANTS else shell
-    await reader.follow(steps(page))
+    output = " ".join((await reader.follow(steps(page))).split())
+    for text in ALSO_PRINTED.get(page, ()):
+        assert text in output
 
 
 async def test_commands_in_each_kinds_docs_page_print_the_output_shown_there(
@@ -231,7 +249,9 @@ async def test_existing_projects_can_be_used_moved_renamed_and_recovered(real_st
     log_in = "OS_CLIENT_CONFIG_FILE=~/login.yaml OS_CACERT=~/cacert openstack --os-cloud books token issue"
     assert existing_project in await shell.run(log_in)
 
-    assert "is also assigned to books" in await follow("Move a project")
+    moved = await follow("Move a project")
+    assert "is also assigned to books" in moved
+    assert "The order for a removed project is frozen" in moved
     await shell.run(f"! {log_in}")
 
     await shell.run(f"openstack --os-cloud admin project set {existing_project} --name novels")
