@@ -361,7 +361,8 @@ async def test_statements_of_the_manual_lock_a_user_and_mend_a_dropped_definer(b
     bank.sql("CREATE DATABASE manual")
     user, connect, _ = bank.issue("manual")
     list_logins, lock, mend_account = blocks(ROOT / "docs/how-to/restore.md", "sql")
-    list_objects, mend, list_connections = blocks(ROOT / "docs/upgrades.md", "sql")
+    (list_objects,) = blocks(ROOT / "docs/how-to/restore.md", "mysql")
+    (list_connections,) = blocks(ROOT / "docs/earlier-upgrades.md", "sql")
 
     def run(block):
         text = block.text.replace("invoices", "manual").replace("v-kubernetes-order.open-AbCdEfGh", user)
@@ -374,7 +375,7 @@ async def test_statements_of_the_manual_lock_a_user_and_mend_a_dropped_definer(b
         bank.sql(f"DROP USER '{user}'")
         assert run(list_objects) == ["VIEW", "TRIGGER", "PROCEDURE", "EVENT"]
         assert str(connection.thread_id()) in run(list_connections)
-    run(mend)
+    run(mend_account)
     assert bank.sql("CALL manual.p(1)", "SELECT a FROM manual.v") == ["2"]
 
     bank.sql(f"DELETE FROM mysql.global_priv WHERE User='{user}'", "FLUSH PRIVILEGES")

@@ -58,9 +58,3 @@ def test_sphinx_build_has_no_warning(tmp_path: Path) -> None:
     assert done.returncode == 0, done.stderr
     kind = (tmp_path / "html" / "kinds" / "keystoneproject.html").read_text()
     assert "Immutable. Use at most 64 characters" in kind, "the tables of the definitions are not in the pages"
-
-
-def test_the_restore_page_has_the_tested_query_for_missing_definers() -> None:
-    """tests/e2e/stack/test_openbao_schemas.py runs the copy in upgrades.md."""
-    (query,) = blocks(ROOT / "docs" / "how-to" / "restore.md", "mysql")
-    assert query.text in [block.text for block in blocks(ROOT / "docs" / "upgrades.md", "sql")]
