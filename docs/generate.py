@@ -63,8 +63,9 @@ _RESTATEMENTS = (
 )
 """Each entry has a pattern for a rule's "path: message", a field, and the words that state the rule in its description.
 
-If a description loses those words, the rule appears under Validation again.
+If a description loses those words, the rule appears in the table of rules again.
 """
+_ROWS_FOR_A_SECTION = 5
 _OMITTED = ("apiVersion", "kind", "metadata")
 _BOUNDS = (
     ("minLength", "at least {} characters"),
@@ -111,7 +112,8 @@ def fields(plural: str, part: str) -> str:
         if nested := [row for row in common if row.path.startswith(f"{parent.path}.")]:
             rows = _link_common_object(rows, parent, nested)
     description = _schema(plural)["properties"]["spec"].get("description", "")
-    return f"{_text(description)}\n\n{_spec_table(rows)}"
+    introduction = _text(description.removeprefix("The desired state of the order."))
+    return f"{introduction}\n\n{_spec_table(rows)}".lstrip()
 
 
 def common_fields(part: str) -> str:
@@ -126,7 +128,7 @@ def plane_fields(*selectors: str) -> str:
 
 
 def rules(plural: str) -> str:
-    """Returns a Validation section, with the messages of the rules that the field tables do not already state."""
+    """Returns the messages of the rules that the field tables do not already state."""
     common = _common_messages()
     kind = definition(plural)["spec"]["names"]["kind"]
     rows = []
@@ -136,12 +138,10 @@ def rules(plural: str) -> str:
             has_common = True
         elif not restatement(plural, path, rule["message"]):
             rows.append((f"`{path}`" if path else "Entire object", _text(rule["message"])))
-    text = "The API server validates a manifest against the [spec](#spec)"
-    if has_common:
-        text += " and the [common rules](common.md#validation)"
-    if not rows:
-        return f"{text}.\n"
-    return f"{text}. It also enforces these rules:\n\n{_table(('Field', 'Error message'), rows)}"
+    paragraphs = ["The [common validation rules](common.md#validation) apply.\n"] if has_common else []
+    if rows:
+        paragraphs.append(_table(("Field", "Additional validation error"), rows))
+    return "\n".join(paragraphs)
 
 
 def restatement(plural: str, path: str, message: str) -> tuple[str, str] | None:
@@ -198,8 +198,10 @@ def settings(program: str) -> str:
 
 
 def helm_values(chart: str) -> str:
-    """Returns a heading and a table for each top-level key in deploy/<chart>/values.yaml."""
+    """Returns a table for each large top-level key in deploy/<chart>/values.yaml, after one for all small keys."""
     values = parse_values((DEPLOY / chart / "values.yaml").read_text())
+    head = ("Value", "Default", "Description")
+    general = []
     sections = []
     for key, group in groupby(values, lambda value: value.path.partition(".")[0]):
         rows = [
@@ -207,8 +209,11 @@ def helm_values(chart: str) -> str:
             for value in group
             if value.default or value.description
         ]
-        sections.append(f"### {key}\n\n{_table(('Value', 'Default', 'Description'), rows)}")
-    return "\n".join(sections)
+        if len(rows) < _ROWS_FOR_A_SECTION:
+            general += rows
+        else:
+            sections.append(f"### {key}\n\n{_table(head, rows)}")
+    return "\n".join([_table(head, general), *sections])
 
 
 def regenerated(page: str) -> str:

@@ -7,53 +7,55 @@ from collections import defaultdict
 from worker.cli.explain.remedies import PLACEHOLDERS, Remedy, chapters
 
 _WHO = {"tenant": "Tenant", "platform": "Platform team"}
-_LONGEST_REPEATED = 300
-"""Of several rows with the same text of more characters than this, the later ones link to the first."""
+_LONGEST_REPEATED = 150
+"""A fix with more characters than this is printed once, and other rows link to it."""
+
+Meanings = dict[str, tuple[Remedy, list[str]]]
+"""The distinct remedies of one reason by their text, each with its kinds and conditions."""
 
 
 def reasons() -> str:
     """Returns one row for each reason. The reason in lower case is the row's anchor."""
+    by_reason = sorted(_meanings().items(), key=lambda item: item[0].lower())
+    # A link to a row with several fixes would be ambiguous.
+    row_of_fix: dict[str, str] = {}
+    for reason, meanings in by_reason:
+        (remedy, _), *others = meanings.values()
+        if not others and len(remedy.help) > _LONGEST_REPEATED:
+            row_of_fix.setdefault(_fix(remedy), reason)
+
     lines = ["| Reason | Meaning and fix |", "| --- | --- |"]
-    first_with_text: dict[str, str] = {}
-    texts = _texts()
-    for reason in sorted(texts, key=str.lower):
-        text = texts[reason]
-        first = first_with_text.setdefault(text, reason)
-        if first != reason and len(text) > _LONGEST_REPEATED:
-            # Sphinx refuses a Markdown link to an anchor that is no heading.
-            text = f'The same as <a href="#{first.lower()}">{first}</a>.'
-        lines.append(f'| `{reason}` | <a id="{reason.lower()}"></a>{text} |')
+    for reason, meanings in by_reason:
+        paragraphs = []
+        for remedy, places in meanings.values():
+            label = f"*{', '.join(dict.fromkeys(places))}:* " if len(meanings) > 1 else ""
+            fix = _fix(remedy)
+            if (row := row_of_fix.get(fix, reason)) != reason:
+                # Sphinx rejects a Markdown link to an anchor that is not a heading.
+                fix = f'<br>Same fix as <a href="#{row.lower()}">{row}</a>.'
+            paragraphs.append(label + remedy.meaning + fix)
+        lines.append(f'| `{reason}` | <a id="{reason.lower()}"></a>{"<br><br>".join(paragraphs)} |')
     return "\n".join(lines) + "\n"
 
 
-def _texts() -> dict[str, str]:
-    """Returns the text of each reason. A reason with several meanings has a paragraph for each."""
-    places: dict[str, dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))
+def _meanings() -> dict[str, Meanings]:
+    found: dict[str, Meanings] = defaultdict(dict)
     for chapter in chapters():
         for table in chapter.tables:
             for reason, remedy in table.reasons.items():
-                places[reason][_text(remedy)] += _places(chapter.kinds, table.conditions)
-
-    texts = {}
-    for reason, meanings in places.items():
-        paragraphs = []
-        for text, where in meanings.items():
-            label = f"*On {', '.join(dict.fromkeys(where))}:* " if len(meanings) > 1 else ""
-            paragraphs.append(label + text)
-        texts[reason] = "<br><br>".join(paragraphs)
-    return texts
+                _, places = found[reason].setdefault(remedy.meaning + _fix(remedy), (remedy, []))
+                places.extend(_places(chapter.kinds, table.conditions))
+    return found
 
 
 def _places(kinds: list[str], conditions: list[str]) -> list[str]:
-    if not kinds:
-        return ["an order"]
     if len(kinds) == 1 and len(conditions) == 1:
-        return [f"the {conditions[0]} condition of a {kinds[0]}"]
-    return [f"a {kind}" for kind in kinds]
+        return [f"{kinds[0]} ({conditions[0]})"]
+    return kinds or ["Orders"]
 
 
-def _text(remedy: Remedy) -> str:
-    text = remedy.meaning
+def _fix(remedy: Remedy) -> str:
+    text = ""
     if remedy.help:
         who = f"**{_WHO[remedy.who]}:** " if remedy.who else ""
         text += f"<br>{who}{remedy.help.format_map(PLACEHOLDERS)}"
