@@ -168,9 +168,9 @@ async def test_step_for_an_earlier_rotate_now_writes_nothing(request_now, is_obs
 @pytest.mark.parametrize("is_deleted", [True, False])
 async def test_step_writes_nothing_for_a_deleted_order_and_a_removal_nothing_for_a_live_one(is_deleted: bool) -> None:
     cluster = OrderAndPlane(None, deleting=is_deleted)
-    cluster._order["metadata"]["generation"] = 2 if is_deleted else 1
+    generation = cluster._order["metadata"]["generation"] = 2 if is_deleted else 1
     ref = inputs("KeystoneService").ref
-    guard = partial(WriteGuard, cluster, KEYSTONE_SERVICE, ref, "u", generation=1, begun=time.monotonic())
+    guard = partial(WriteGuard, cluster, KEYSTONE_SERVICE, ref, "u", generation=generation, begun=time.monotonic())
     await guard(deleting=is_deleted).check()
     with pytest.raises(StepObsolete):
         await guard(deleting=not is_deleted).check()
