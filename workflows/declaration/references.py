@@ -34,9 +34,8 @@ class Reference:
     only    limits which deletions wait. It receives the deleted target's name and all targets with the same values,
             and returns True if that target has to wait. Without it, every target waits
     stay    with `only`, how long every target still waits after a source's own deletion
-    child   the kind of the source's children that use the target. A source that was created during the target's
-            deletion holds it only with such a child, and so does a deleted source whose namespace is gone. Without
-            this field, every source holds
+    child   the kind of the source's children that use the target. Some sources block the target's deletion only while
+            they have such a child (`activities.step.blockers`). Without this field, every source blocks it
     record  the kind and annotation of the child that records an unfinished revocation. A deleted source also holds
             with this child, because its `child` is gone before Keystone has confirmed the revocation
 

@@ -64,13 +64,16 @@ async def test_order_blocks_a_deletion_until_keystone_has_confirmed_its_revocati
 
 
 @story_test
-async def test_finished_order_blocks_a_deletion_only_while_its_namespace_exists(story):
+async def test_finished_order_that_was_not_ready_blocks_a_deletion_only_while_its_namespace_exists(story):
     credential, role = story.part("one", "credential"), story.part("one", "role")
     await story.admin.patch(
         REGISTRY.resources[credential.kind],
         story.tenant,
         credential.name,
         {"metadata": {"finalizers": [REGISTRY[credential.kind].finalizer, "example.org/audit"]}},
+    )
+    await story.admin.patch(
+        REGISTRY.resources[credential.kind], story.tenant, credential.name, {"status": {"conditions": []}}, sub="status"
     )
     for ref in (credential, role):
         await story.delete_order(ref)

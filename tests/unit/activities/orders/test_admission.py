@@ -25,6 +25,7 @@ from activities.orders.parsing import with_lifted_pause, with_rotation
 from activities.orders.planes import plane_of_tenant
 from activities.projection import claims
 from activities.projection.errors import StepObsolete
+from activities.step.blockers import check_deletion_blockers
 from tests.support import clock
 from tests.support.decisions.objects import ID, ORDER, PLANE, inputs
 from tests.support.fakes.apiserver import FakeApiServer
@@ -39,12 +40,14 @@ from workflows.api.kinds import (
     KEYSTONE_PROJECT,
     KEYSTONE_ROLE_ASSIGNMENT,
     KEYSTONE_USER,
+    KORC_ROLE_ASSIGNMENT,
     KORC_USER,
     LEASE,
     NAMESPACE,
 )
 from workflows.api.lockout import Lockout, LockoutReport
 from workflows.api.requests import ROTATE, ROTATE_NOW
+from workflows.declaration.kind import own_claim
 from workflows.keystone.manifests import managed_manifest
 from workflows.keystoneproject import manifests
 from workflows.reconcile.naming import ownership_labels
@@ -132,6 +135,28 @@ async def test_role_is_granted_on_another_clusters_project_only_after_a_rename(
     project = {"metadata": {"name": ORDER.name, "uid": "u"}, "spec": inputs().order.spec, "status": STATUS}
     member = await membership.read_for_group(ctx, None, {"project": [project]})
     assert member.project_children.marks == manifests.marks(labeled)
+
+
+@pytest.mark.parametrize(("labeled", "blocks"), [("old", True), ("another", False)])
+@clock.virtual
+async def test_deleted_role_blocks_its_project_with_a_child_under_the_previous_cluster_name(labeled, blocks):
+    ctx = context(KEYSTONE_PROJECT)
+    ctx = replace(ctx, inputs=ctx.inputs.model_copy(update={"ref": NEW}))
+    ref = OLD.model_copy(update={"kind": "KeystoneRoleAssignment"})
+    meta = {"name": ref.name, "namespace": ref.namespace, "finalizers": ["example.com/hold"]}
+    role = await ctx.home.create(
+        KEYSTONE_ROLE_ASSIGNMENT, {"metadata": meta, "spec": {"projectRef": {"name": NEW.name}}}
+    )
+    key = (KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, ref.name)
+    await ctx.home.patch(
+        *key, {"status": {"conditions": [{"type": "AssignmentReady", "status": "True"}]}}, sub="status"
+    )
+    await ctx.home.delete(*key, role["metadata"]["uid"])
+    claim = own_claim(ref, ctx.inputs.order.model_copy(update={"uid": role["metadata"]["uid"]}))
+    await claims.claim(ctx.management, "openstack", claim, ref.workflow_id, ownership_labels(ref))
+    child = {"name": "grant", "namespace": "openstack", "labels": ownership_labels(ref.under(labeled))}
+    await ctx.management.create(KORC_ROLE_ASSIGNMENT, {"metadata": child, "spec": {}})
+    assert bool(await check_deletion_blockers(ctx, REGISTRY)) is blocks
 
 
 @pytest.mark.parametrize(

@@ -30,7 +30,7 @@ from activities.kinds.keystoneuser import deliver_password, provision_user
 from activities.kinds.rabbitmqvhost.steps import request_vhost_user
 from activities.projection import claims
 from activities.projection.errors import StepObsolete
-from activities.step import references, removal
+from activities.step import blockers, references, removal
 from activities.step.context import StepContext
 from activities.step.options import StepOptions
 from activities.step.probe_filter import ProbeFilter
@@ -533,7 +533,7 @@ async def test_poll_runs_no_removal_stage_once_the_plane_is_gone() -> None:
 async def test_referring_order_is_assumed_to_have_children_if_no_kind_would_show_them() -> None:
     ctx = context()
     without_child = SimpleNamespace(child=None, source=ctx.kind.resource)
-    assert await references._has_children(ctx, REGISTRY, without_child, SimpleNamespace(name="shop", uid="uid-2"))
+    assert await blockers._has_children(ctx, without_child, deadline=0)
 
 
 @clock.virtual

@@ -91,6 +91,14 @@ class Team(House):
             signalled |= await self.within(1)
         return signalled & set(TEAM)
 
+    async def delete_other_users(self, count, type_="MODIFIED"):
+        for number in range(count):
+            body = order(
+                f"other-{number}", "team-b", finalizers=[finalizer("KeystoneUser")], deletionTimestamp=DELETING
+            )
+            self.handler(kinds.KEYSTONE_USER).on_event(type_, body)
+        await self.within(5)
+
     async def at_once(self):
         return await self.within(0.3)
 
@@ -166,8 +174,30 @@ async def test_order_that_uses_its_users_password_gets_every_change_at_once(team
 
 
 @clock.virtual
-async def test_deleted_order_is_signalled_when_its_last_holder_is_gone(team):
+async def test_teardowns_of_a_ready_team_start_together_and_get_another_signal_only_after_a_report(team):
     await team.serve(*TEAM)
+    await team.delete_other_users(9)
+    await team.delete_other_users(5, "DELETED")
+    team.delete("user", "project", "role")
+    assert await team.at_once() == set()
+    team.delete("credential")
+    assert await team.within(0.01) == set(TEAM)
+    team.vanish("credential")
+    assert await team.within(7) == {"credential"}
+    team.report("role", "ReferencedByApplicationCredentials")
+    assert await team.at_once() == {"role"}
+
+
+@pytest.mark.parametrize("cause", ["many deletions", "not Ready"])
+@clock.virtual
+async def test_deleted_order_is_signalled_when_its_last_holder_is_gone(team, cause):
+    await team.serve(*TEAM)
+    if cause == "many deletions":
+        await team.delete_other_users(9)
+    else:
+        team.report("role", "Fine", "Drifted")
+        team.report("credential", "Fine", "BackupNotSynced")
+        await team.within(5)
     for name in ("user", "project", "role"):
         team.delete(name)
         assert await team.at_once() == set()
@@ -192,6 +222,7 @@ async def test_deleted_order_whose_holders_stay_is_signalled_after_two_seconds_w
 @clock.virtual
 async def test_deleted_orders_are_signalled_soon_after_their_holder_gets_stuck(team, obstacle):
     await team.serve(*TEAM)
+    await team.delete_other_users(9)
     team.delete(*TEAM)
     await team.within(10)
     if obstacle == "its teardown":
@@ -245,6 +276,7 @@ async def test_held_role_is_signalled_when_another_role_may_replace_it(team):
 async def test_request_of_a_person_never_waits(team, annotation, deleted):
     if deleted:
         await team.serve(*TEAM)
+        await team.delete_other_users(9)
         team.delete(*deleted)
     else:
         team.create(*TEAM)

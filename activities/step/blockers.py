@@ -1,0 +1,160 @@
+"""Finds the orders that block an order's deletion, because they refer to it.
+
+A referring order (a *source*) normally blocks the deletion for as long as it exists. A source that will not create
+another child for the deleted order blocks it only while its existing children use that order.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from activities.clients.kube import namespaces
+from activities.clients.kube.cluster import Object
+from activities.projection.projection import LINGER_SECONDS
+from activities.step.context import StepContext
+from activities.step.references import list_referring_orders
+from workflows.api.child import Child
+from workflows.api.kinds import LEASE, Kind
+from workflows.api.meta import Meta
+from workflows.declaration.kind import OrderKind, Registry, own_claim
+from workflows.declaration.references import LINGERING, Reference
+from workflows.reconcile import gates
+from workflows.reconcile.conditions import READY, is_reported_true
+from workflows.reconcile.payloads import ObservedOrder, StepInput
+from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, not_ready
+
+_UNDO = (
+    "If this deletion was a mistake, you can undo it: pause this order, check that the orders that refer to it still"
+    " exist, remove this order's finalizer, and apply it again (docs/how-to/deletions.md)."
+)
+
+
+async def check_deletion_blockers(ctx: StepContext, registry: Registry) -> tuple[Verdict, ...]:
+    """Returns a False verdict if other orders still need this deleted order, and nothing if it may be removed.
+
+    A step that writes waits a few seconds for sources that are being torn down, which saves a reconciliation.
+    """
+    kinds_on_cluster = registry.definitions(on_target=bool(ctx.inputs.ref.cluster))
+    deadline = time.monotonic() + LINGER_SECONDS if ctx.guard else 0.0
+    for reference in registry.references:
+        if not reference.hold or reference.target != ctx.kind.resource or reference.source not in kinds_on_cluster:
+            continue
+        if verdict := await _check_reference(ctx, registry[reference.source.kind], reference, deadline):
+            return (verdict,)
+    return ()
+
+
+async def _check_reference(ctx: StepContext, kind: OrderKind, reference: Reference, deadline: float) -> Verdict | None:
+    """Returns the False verdict if orders of this kind block the deletion through this reference."""
+    name = ctx.inputs.ref.name
+    order = ctx.inputs.order
+    key = dict(zip(reference.fields, reference.target_key(name, order.spec), strict=True))
+    sources = await list_referring_orders(ctx, reference.source, key)
+    if not all(_is_deleted_with_true(source, [READY]) for source in sources):
+        # Do not wait, because a source that is not deleted, or that reports an obstacle, will not finish in seconds.
+        deadline = 0.0
+    holders: list[Meta] = []
+    for source in sources:
+        meta = Meta.model_validate(source["metadata"])
+        if meta.uid == order.uid:
+            continue
+        # Skip the requests for further deleted sources once one is certain to block. A project can have hundreds.
+        is_settled = meta.deletion_timestamp and holders and reference.only is None
+        if (
+            is_settled
+            or await _may_create_children(ctx, kind, source, meta)
+            or await _has_children(await _context_of(ctx, kind, meta), reference, deadline)
+        ):
+            holders.append(meta)
+    if not holders:
+        return None
+    if reference.only is None or reference.only(name, await list_referring_orders(ctx, reference.target, key)):
+        return _blocked_verdict(ctx, reference, holders)
+
+    # The referring orders can use another order instead of this one, so only those that were deleted recently still
+    # block its deletion.
+    now = datetime.now(UTC)
+    ends = {meta.uid: meta.deletion_timestamp + reference.stay for meta in holders if meta.deletion_timestamp}
+    leaving = [meta for meta in holders if ends.get(meta.uid, now) > now]
+    if not leaving:
+        return None
+    return _blocked_verdict(ctx, reference, leaving).model_copy(update={"until": max(ends.values())})
+
+
+async def _may_create_children(ctx: StepContext, kind: OrderKind, source: Object, meta: Meta) -> bool:
+    """True unless the source is known to create no further child for the deleted order."""
+    deleted = ctx.inputs.order.deleted
+    if deleted and meta.creation_timestamp and meta.creation_timestamp >= deleted:
+        # The source was created during the deletion, as by a GitOps tool, and waits for the next order of this name.
+        return False
+    if _is_deleted_with_true(source, kind.condition_types):
+        # The source was fully provisioned when it was deleted. A slow teardown changes only its `Ready` condition.
+        return False
+    # A source in a force-deleted namespace never disappears. A normal teardown finishes before this costs a request.
+    is_lingering = meta.deletion_timestamp and datetime.now(UTC) - meta.deletion_timestamp >= LINGERING
+    return not (is_lingering and await namespaces.is_gone(ctx.home, ctx.inputs.ref.namespace))
+
+
+def _is_deleted_with_true(source: Object, conditions: Sequence[str]) -> bool:
+    """True if the source is being deleted, and these conditions are still True."""
+    status = source.get("status") or {}
+    return "deletionTimestamp" in source["metadata"] and all(is_reported_true(status, type_) for type_ in conditions)
+
+
+async def _context_of(ctx: StepContext, kind: OrderKind, source: Meta) -> StepContext:
+    """Returns a read-only context that finds the source's children."""
+    ref = ctx.inputs.ref.model_copy(update={"kind": kind.name, "name": source.name})
+    order = ObservedOrder(uid=source.uid, plane_key=ctx.inputs.order.plane_key, deleted=source.deletion_timestamp)
+    # If a target cluster was renamed, the children of the two orders can be labeled with different cluster names.
+    claim = await ctx.management.get(LEASE, order.plane_namespace, own_claim(ref, order)) if ref.cluster else None
+    if claim and (labelled := kind.labelled_order(claim["metadata"].get("labels") or {})):
+        ref = ref.under(labelled.cluster)
+    return replace(ctx, kind=kind, inputs=StepInput(ref=ref, order=order, plane=ctx.inputs.plane), guard=None)
+
+
+async def _has_children(source: StepContext, reference: Reference, deadline: float) -> bool:
+    """True if the source has, or may have, children that still use the deleted order at the deadline."""
+    if reference.child is None:
+        # The reference declares no kind of child to look for, so assume that the referring order has children.
+        return True
+    if gates.check_cluster_name(source.inputs.ref) or gates.check_order_name(source.inputs.ref):
+        # An order whose name or cluster name is too long for a label has never had children.
+        return False
+    # List the children instead of trusting the status, which omits those that K-ORC is still working on and those left
+    # by an earlier order of the same name.
+    if await _any_remains(source, reference.child, lambda _child: True, deadline):
+        return True
+    if reference.record is None or source.inputs.order.deleted is None:
+        return False
+    # Read the record of the revocation only now, because it is created just before the child is deleted. Its own
+    # deletion starts when Keystone has confirmed the revocation.
+    kind, marker = reference.record
+    return await _any_remains(
+        source, kind, lambda record: marker in record.metadata.annotations and not record.deleting, deadline
+    )
+
+
+async def _any_remains(source: StepContext, kind: Kind, matches: Callable[[Child], bool], deadline: float) -> bool:
+    async with source.projection_over({}, may_lack=[kind]) as projection:
+        await projection.list(source.inputs.order.plane_namespace, [kind])
+        while any(map(matches, projection.seen.of_kind(kind))):
+            if not await projection.next_change(deadline):
+                return True
+    return False
+
+
+def _blocked_verdict(ctx: StepContext, reference: Reference, holders: Sequence[Meta]) -> Verdict:
+    live = sorted(meta.name for meta in holders if not meta.deletion_timestamp)
+    names = live or sorted(meta.name for meta in holders)
+    if live:
+        advice = " ".join(filter(None, ("Delete them first.", reference.why, _UNDO)))
+    else:
+        advice = "They are already being deleted, and this order will be deleted after them."
+    message = (
+        f"Deletion waits: {reference.source.kind}s in namespace {ctx.inputs.ref.namespace} refer to this order as their"
+        f" {reference.noun}: {', '.join(map(repr, names))}. {advice}"
+    )
+    return not_ready(ctx.kind.condition_types[0], reference.hold, message, FROZEN_SECONDS)

@@ -1,0 +1,110 @@
+"""A deleted order that was Ready blocks the deletion of its user, project and role only until its access is revoked."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from contextlib import suppress
+
+import pytest
+from temporalio.exceptions import ApplicationError
+
+from tests.support.stories.tenants import reported, roles_of, story_test
+from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_APPLICATION_CREDENTIAL
+
+PARTS = ("project", "user", "role", "credential")
+
+
+def start_teardowns(story):
+    """Runs the removal activity of each of the four orders once, concurrently."""
+
+    async def tear_down(part):
+        with suppress(ApplicationError):
+            await story.world.torn_down(story.part("one", part))
+
+    return asyncio.gather(*map(tear_down, PARTS))
+
+
+async def run_controllers(story, until):
+    async with asyncio.timeout(60):
+        while not until():
+            await asyncio.sleep(0.1)
+            await story.others_act()
+            story.admin.collect()
+
+
+async def remaining(story):
+    return [part for part in PARTS if await story.world.find(story.part("one", part))]
+
+
+async def set_false(story, type_):
+    ref = story.part("one", "credential")
+    conditions = await story.world.conditions(ref)
+    for name in {type_, "Ready"}:
+        conditions[name]["status"] = "False"
+    status = {"status": {"conditions": list(conditions.values())}}
+    await story.admin.patch(KEYSTONE_APPLICATION_CREDENTIAL, ref.namespace, ref.name, status, sub="status")
+
+
+@story_test
+async def test_team_is_deleted_with_one_removal_activity_per_order(story):
+    await story.delete("one")
+    await run_controllers(story, start_teardowns(story).done)
+    assert await remaining(story) == []
+    assert "one-user" not in story.keystone.names("User")
+
+
+@pytest.mark.parametrize(
+    ("false", "left"), [(None, ["credential"]), ("Ready", ["credential"]), ("DeliveryReady", list(PARTS))]
+)
+@story_test
+async def test_backup_that_cannot_be_removed_blocks_the_team_only_if_the_credential_was_not_ready(story, false, left):
+    (backup,) = [
+        live
+        for (plural, _, name), live in story.admin.objects.items()
+        if plural == "pushsecrets" and name.startswith("one-credential")
+    ]
+    backup["metadata"]["finalizers"] = ["example.com/hold"]
+    await story.delete("one")
+    if false:
+        await set_false(story, false)
+    await story.rests()
+    assert story.keystone.list("ApplicationCredential", {}) == ["admins"]
+    assert await remaining(story) == left
+
+
+@story_test
+async def test_role_stays_until_keystone_has_confirmed_the_revocation_of_the_credential(story):
+    await story.delete("one")
+    (child,) = [key for key in story.admin.objects if key[0] == KORC_APPLICATION_CREDENTIAL.plural]
+    teardowns = start_teardowns(story)
+    await run_controllers(story, lambda: child not in story.admin.objects)
+    await story.keystone_stops()
+    await run_controllers(story, teardowns.done)
+    assert (await reported(story, story.part("one", "role")))[0] == "ReferencedByApplicationCredentials"
+    assert roles_of(story, "one-user") == ["member"]
+
+    await story.keystone_answers()
+    await story.rests()
+    assert await remaining(story) == []
+
+
+@story_test
+async def test_project_is_retained_if_its_policy_changes_while_its_teardown_waits(story):
+    await story.delete("one")
+    teardowns = start_teardowns(story)
+    await asyncio.sleep(1)
+    await story.edit(story.part("one", "project"), deletionPolicy="Retain")
+    await run_controllers(story, teardowns.done)
+    await story.rests()
+    assert await remaining(story) == []
+    assert "one-project" in story.keystone.names("Project")
+
+
+@story_test
+async def test_teardown_does_not_wait_for_an_order_that_reports_an_obstacle(story):
+    await story.delete("one")
+    await set_false(story, "Ready")
+    virtual_time = time.monotonic()
+    assert (await story.world.torn_down(story.part("one", "role"))).held
+    assert time.monotonic() - virtual_time < 1
