@@ -23,6 +23,7 @@ import yaml
 from deploy.local.demo import orders
 from tests import ROOT
 from tests.support.pages import Block, blocks, blocks_under, commands_under, pages, steps
+from tests.support.stack.kind_pages import CHECKED_COMMANDS, life_cycle
 from tests.support.stack.people import editor
 from tests.support.stack.samples import placed
 from tests.support.stack.shell import Shell
@@ -108,7 +109,7 @@ async def follow_and_leave_nothing(reader: Shell, page: Path) -> str:
     """Follows a page that orders examples of its own, and checks that it has deleted them."""
     examples = "---\n".join(block.text for block in manifests(page))
     try:
-        output = await reader.follow(steps(page))
+        output = await reader.follow(life_cycle(page) if page in ORDER_KINDS else steps(page))
         assert not await reader.run("kubectl get --ignore-not-found -f -", examples), f"{page.name} leaves an order"
         return output
     finally:
@@ -132,10 +133,10 @@ async def test_every_shell_command_in_a_docs_page_runs_successfully(
         assert text in output
 
 
-async def test_commands_in_each_kinds_docs_page_print_the_output_shown_there(
+async def test_commands_in_each_kinds_docs_page_print_the_expected_output(
     tenant: Shell, service_owner: Shell, demonstration: None
 ) -> None:
-    """Each page orders and deletes its own example, so they can run side by side."""
+    """Each page has its own example, so they can run side by side."""
     runs = [follow_and_leave_nothing(service_owner if page in FOR_SERVICES else tenant, page) for page in ORDER_KINDS]
     results = await asyncio.gather(*runs, return_exceptions=True)
     failures = [str(result) for result in results if isinstance(result, BaseException)]
@@ -285,8 +286,10 @@ async def test_the_tenants_tutorial_runs_in_one_shell(tenant: Shell) -> None:
     assert output.endswith("refused, as it should be\n")
 
 
-def test_docs_page_of_each_kind_shows_a_kubectl_delete_with_its_output() -> None:
+def test_docs_page_of_each_kind_applies_an_example_and_has_the_checked_commands() -> None:
     for page in ORDER_KINDS:
         kinds = {order["kind"].lower() for block in manifests(page) for order in yaml.safe_load_all(block.text)}
         assert page.stem in kinds
-        assert any("kubectl delete" in block.text and block.output for block in steps(page)), page.name
+        assert "kubectl apply" in steps(page)[0].text, page.name
+    script = "".join(block.text for page in ORDER_KINDS for block in steps(page))
+    assert [command for command in CHECKED_COMMANDS if command not in script] == []
