@@ -640,12 +640,12 @@
             the `c5c3-clusters` namespace.
         WaitingForCredentials:
           meaning: >-
-            External Secrets has not fetched a database credential from OpenBao yet, or `rotate --now` is revoking the
-            previous credentials.
+            There is no database credential to deliver yet. The schema is not ready, External Secrets has not fetched a
+            credential from OpenBao, or `rotate --now` is revoking the previous credentials.
           who: platform
           help: >-
-            If this persists, check the events of the ExternalSecret named in the message: `kubectl -n {plane_namespace}
-            describe externalsecret NAME`
+            Read the reason and message of `DatabaseReady` first. If the message names an ExternalSecret, check its
+            events: `kubectl -n {plane_namespace} describe externalsecret NAME`
     - conditions: [DatabaseReady]
       reasons:
         DatabaseProvisioned:
