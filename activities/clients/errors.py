@@ -37,6 +37,8 @@ class ClusterError(StepError):
 
     def __init__(self, context: str, status: int, reason: str, message: str) -> None:
         super().__init__(f"{context}: {status or 'no response'} {reason}" + (f": {message}" if message else ""))
+        self.context = context
+        self.message = message
         self.status = status
         self.reason = reason
 

@@ -17,10 +17,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import click
+
 from deploy.local import kube
 from deploy.local.part import Stack
 from deploy.local.parts import temporal
 from tests import ROOT
+from worker.cli import verbs
 
 
 @dataclass(frozen=True)
@@ -91,3 +94,8 @@ def found(said: Output, *words: str) -> dict[str, Any]:
 
 def failed(said: Output) -> list[str]:
     return [each["text"] for each in said.json["checks"] if each["state"] == "fail"]
+
+
+def given_options(*options: str) -> click.Context:
+    """Returns a context manager in which the CLI prints as if it had been started with these cluster options."""
+    return click.Command("any", params=list(verbs.CLUSTER)).make_context("any", list(options))

@@ -45,7 +45,7 @@ from worker import checks as worker_checks
 from worker import health
 from worker import program as worker
 from worker.cli import kubeconfig
-from worker.runtime import start, temporal
+from worker.runtime import release, start, temporal
 from worker.runtime.installation import RUN, Installation
 from worker.runtime.startup import CannotStart, StopRequested, on_stop_signal, run_or_cancel_on_stop
 from worker.runtime.telemetry import providers
@@ -157,7 +157,10 @@ class _StandaloneProcess:
         await others.check(take_over=take_over)
         in_pod = "KUBERNETES_SERVICE_HOST" in os.environ
         installation = Installation(
-            RUN, temporal_namespace=self._settings.temporal_namespace, login="" if in_pod else "kubeconfig"
+            RUN,
+            temporal_namespace=self._settings.temporal_namespace,
+            login="" if in_pod else "kubeconfig",
+            operator_version=release.version(),
         )
         self._leader = leader = SoleLeader(cluster, namespace, self._identity, installation, take_over=take_over)
         leader.silent_clusters = self._watcher_health.silent_clusters

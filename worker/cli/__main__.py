@@ -10,17 +10,22 @@ from __future__ import annotations
 
 import importlib
 import json
+import os
 from collections.abc import Sequence
 from functools import partial
+from pathlib import Path
+from typing import Any
 
 import click
 from click import Argument, Context, Option, Parameter
 
 from worker.cli import FILES, arguments, resolve, verbs
+from worker.cli.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.manifests.commands import install, new
 from worker.cli.plane.group import plane
 from worker.cli.selftest.command import selftest
 from worker.cli.verbs import PLACE, TIMEOUT, ClusterCommand, MainGroup, output
+from worker.runtime.imports import importing
 from workflows.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE
 
 PROGRAM = "c5c3-orders"
@@ -30,6 +35,7 @@ _FILES = (
         ["-f", "--filename"],
         multiple=True,
         metavar="PATH",
+        shell_complete=verbs.complete_file,
         help="Select the orders in a file, a directory, or - (stdin).",
     ),
     Option(["-R", "--recursive"], is_flag=True, help="Read the directories in -f recursively."),
@@ -73,6 +79,11 @@ def _order_command(name: str, text: str, *options: Option, default_kind: str = "
     return ClusterCommand(name, text, params, partial(resolve.one_order, default_kind))
 
 
+def _orders_command(name: str, text: str) -> ClusterCommand:
+    params = [_order_argument("ORDER...", required=True), *PLACE, output()]
+    return ClusterCommand(name, f"{text}\n\n{_ORDER}", params, resolve.several_orders)
+
+
 def _passthrough_command(name: str, package: str, text: str) -> click.Command:
     """Returns a command that passes all its arguments, including --help, to `python -m PACKAGE`."""
 
@@ -83,7 +94,7 @@ def _passthrough_command(name: str, package: str, text: str) -> click.Command:
     return click.Command(
         name,
         callback=start,
-        params=[Argument(["argv"], nargs=-1, type=click.UNPROCESSED)],
+        params=[Argument(["argv"], nargs=-1, type=click.UNPROCESSED, shell_complete=verbs.complete_file)],
         context_settings={"ignore_unknown_options": True},
         add_help_option=False,
         help=text,
@@ -105,19 +116,51 @@ def _completion(shell: str) -> None:
     shell_complete(main, {}, PROGRAM, "_C5C3_ORDERS_COMPLETE", f"{shell}_source")
 
 
-@click.command("version", params=[output()])
-@click.option("--client", is_flag=True, expose_value=False, hidden=True)
-def _version(output: str = "text") -> None:
-    """Print the CLI version."""
+@click.command("version", params=[_OPERATOR_NAMESPACE, output(), *verbs.CLUSTER])
+@click.option("--client", is_flag=True, help="Do not contact the cluster.")
+def _version(output: str, client: bool, **where: Any) -> None:
+    """Print the versions of the CLI and the operator.
+
+    In text output, the operator's version goes to stderr. The command succeeds even if that version is unknown.
+    """
     from worker.runtime.release import version
 
-    forms = {"text": f"{PROGRAM} {version()}", "json": json.dumps({"version": version()})}
-    click.echo(forms.get(output, f"version: {version()}"))
+    versions = {"version": version()}
+    if output == "text":
+        click.echo(f"{PROGRAM} {version()}")
+    if not client and (operator := _operator_version(**where)):
+        versions["operatorVersion"] = sanitize_line(operator)
+        if output == "text":
+            print_stderr(f"operator {operator}")
+    if output == "json":
+        click.echo(json.dumps(versions))
+    elif output == "yaml":
+        click.echo("\n".join(f"{key}: {value}" for key, value in versions.items()))
+
+
+def _operator_version(kubeconfig: Path | None, context: str | None, operator_namespace: str | None) -> str:
+    """Returns "" if no cluster is configured, or after printing why the version is unknown."""
+    if not (kubeconfig or context or _has_default_cluster()):
+        return ""
+    with importing():
+        from worker.cli import commands, operator_version
+    try:
+        namespace = commands.checked_settings(operator_namespace=operator_namespace).operator_namespace
+        return operator_version.read(kubeconfig, context, namespace)
+    except CommandError as error:
+        print_stderr(f"operator version unknown: {error}")
+        return ""
+
+
+def _has_default_cluster() -> bool:
+    """True in a pod or with a kubeconfig. This avoids the module `kubeconfig`, which imports the Kubernetes client."""
+    is_named = any(map(os.environ.get, ("KUBECONFIG", "KUBERNETES_SERVICE_HOST")))
+    return is_named or os.path.exists(os.path.expanduser("~/.kube/config"))
 
 
 def _version_option(ctx: Context, _: Parameter, wanted: bool) -> None:
     if wanted and not ctx.resilient_parsing:
-        ctx.invoke(_version)
+        ctx.invoke(_version, client=True)
         ctx.exit()
 
 
@@ -180,8 +223,8 @@ _FOR_TENANTS = (
     _order_command(
         "refresh", "Fetch a new credential for a MariaDBDatabase.", TIMEOUT, default_kind=MARIADB_DATABASE.kind
     ),
-    _order_command("pause", "Pause reconciliation of an order, including its deletion."),
-    _order_command("unpause", "Resume a paused order."),
+    _orders_command("pause", "Pause reconciliation of orders, including their deletion."),
+    _orders_command("unpause", "Resume paused orders."),
 )
 _FOR_PLATFORM_TEAMS = (
     install,

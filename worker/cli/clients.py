@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Self
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
-from worker.cli import arguments
+from worker.cli import arguments, cluster_errors
 from worker.cli import kubeconfig as kubeconfigs
 from worker.cli.errors import CommandError
 from worker.runtime.start import importing
@@ -45,7 +45,9 @@ def describe_error(error: Exception) -> str:
 
     The text of an unexpected error is left out, because it may quote a credential.
     """
-    if isinstance(error, BadKubeconfig | UnregisteredCluster | ClusterError | CommandError) or is_temporal_error(error):
+    if isinstance(error, ClusterError):
+        return cluster_errors.describe(error)
+    if isinstance(error, BadKubeconfig | UnregisteredCluster | CommandError) or is_temporal_error(error):
         return str(error)
     _log.debug("%s", "".join(traceback.format_tb(error.__traceback__)))
     return f"unexpected data ({type(error).__name__}); check the server's address, or set C5C3_LOG_LEVEL=debug"
@@ -68,19 +70,6 @@ def is_forbidden(error: Exception) -> bool:
 
 class CommandLineSettings(WorkerSettings):
     """Accepts all worker settings, so that the command line runs in the worker's pod."""
-
-    _cluster_options: tuple[str, ...] = ()
-
-    @property
-    def cluster_options(self) -> tuple[str, ...]:
-        """The command's --kubeconfig and --context, which a suggested command has to repeat."""
-        return self._cluster_options
-
-    def for_cluster(self, kubeconfig: Path | None, context: str | None) -> Self:
-        """Returns a copy that has these `cluster_options`."""
-        copy = self.model_copy()
-        copy._cluster_options = kubeconfigs.options(kubeconfig, context)
-        return copy
 
 
 def settings(**flags: str | None) -> CommandLineSettings:
@@ -115,7 +104,7 @@ class CliClients:
 
     @property
     def cluster_options(self) -> tuple[Path | None, str | None]:
-        """The values of --kubeconfig and --context, for a suggested command that has to reach the same cluster."""
+        """The values of --kubeconfig and --context, as the user gave them."""
         return self._kubeconfig, self._context
 
     @property

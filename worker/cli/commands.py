@@ -57,7 +57,7 @@ def run(name: str, registry: DeclaredKinds | None, params: dict[str, Any]) -> An
 
     ui = params.pop("temporal_ui", None) or ""
     kubeconfig, context = params.pop("kubeconfig"), params.pop("context")
-    clients = CliClients(registry, loaded.for_cluster(kubeconfig, context), kubeconfig, context, ui)
+    clients = CliClients(registry, loaded, kubeconfig, context, ui)
     if order := params.pop("order", None):
         params["ref"] = OrderRef(**order._asdict())
 

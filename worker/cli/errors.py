@@ -10,6 +10,7 @@ from collections.abc import Sequence
 import click
 
 from worker.cli.response_bodies import simplify_bodies
+from worker.cli.suggestions import with_cluster_options
 
 
 class CommandError(click.ClickException):
@@ -25,7 +26,10 @@ def report(error: click.ClickException, *, as_json: bool) -> int:
     """Prints the error and returns the exit code. Stderr always gets the text, because scripts capture stdout."""
     code = error.code if isinstance(error, CommandError) else error.exit_code
     if as_json:
-        print(json.dumps({"error": {"message": error.format_message(), "exitCode": code}}), flush=True)
+        print(
+            json.dumps({"error": {"message": with_cluster_options(error.format_message()), "exitCode": code}}),
+            flush=True,
+        )
     if isinstance(error, CommandError):
         for line in error.lines:
             print_stderr(f"error: {line}")
@@ -40,5 +44,8 @@ def print_stderr(text: str) -> None:
 
 
 def sanitize_line(text: str) -> str:
-    """Returns the text on one line without control characters, so that a cluster's text cannot control the terminal."""
-    return re.sub(r"[\x00-\x1f\x7f-\x9f]+", " ", simplify_bodies(text)).strip()
+    """Returns the text on one line without control characters, so that a cluster's text cannot control the terminal.
+
+    All printed text passes through here, so this also completes the commands that it suggests.
+    """
+    return re.sub(r"[\x00-\x1f\x7f-\x9f]+", " ", with_cluster_options(simplify_bodies(text))).strip()

@@ -18,14 +18,24 @@ from worker.cli.arguments import MANAGEMENT, OrderName, Selection
 def one_order(default_kind: str, ctx: Context) -> None:
     """Replaces the arguments, -n and --cluster in `ctx.params` with `order`, the one order that they name."""
     args = ctx.params.pop("args")
+    if len(arguments.each_order(args)) > 1:
+        raise click.UsageError(
+            f"{' '.join(args)!r} does not identify a single order. Run `{ctx.info_name}` once for each order."
+        )
     ctx.params["order"] = _order(ctx, args, ctx.params.pop("namespace"), ctx.params.pop("cluster"), default_kind)
+
+
+def several_orders(ctx: Context) -> None:
+    """Replaces the arguments, -n and --cluster in `ctx.params` with `named`, the list of the orders that they name."""
+    args, namespace, cluster = map(ctx.params.pop, ("args", "namespace", "cluster"))
+    ctx.params["named"] = [_order(ctx, of_order, namespace, cluster) for of_order in arguments.each_order(args)]
 
 
 def order_and_key(ctx: Context) -> None:
     """Sets `order` and `key` in `ctx.params`, for the command `credentials`. `key` is a key of the Secret, or ""."""
     args = ctx.params["args"]
     length = 1 if arguments.is_whole_order(args[0]) else 2
-    if len(args) > length + 1:
+    if len(args) > length + 1 or any(map(arguments.is_whole_order, args[length:])):
         raise click.UsageError("Specify one order and at most one key.")
     ctx.params["args"] = args[:length]
     ctx.params["key"] = "".join(args[length:])

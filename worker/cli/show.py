@@ -11,15 +11,18 @@ import os
 import re
 import sys
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Annotated, NamedTuple
 
 import yaml
-from pydantic import BaseModel
+from pydantic import BaseModel, PlainSerializer
 from rich.console import Console
 from rich.text import Text
 
 from worker.cli.errors import sanitize_line
+from worker.cli.suggestions import with_cluster_options
 
+Advice = Annotated[str, PlainSerializer(with_cluster_options)]
+"""A field that may suggest a command, which needs --kubeconfig and --context in JSON and YAML output too."""
 DATA = ("json", "yaml")
 """The output formats that `print_data` prints."""
 GAP = 2

@@ -11,8 +11,9 @@ from typing import Any
 
 import click
 from click import Context, Option, Parameter
+from click.shell_completion import CompletionItem
 
-from worker.cli import arguments, errors
+from worker.cli import arguments, errors, suggestions
 from worker.runtime.imports import importing
 from workflows.api.kinds import Kind
 
@@ -148,6 +149,8 @@ def complete_kind(ctx: Context, _: Parameter, typed: str) -> list[str]:
 def complete_order(ctx: Context, param: Parameter, typed: str) -> list[str]:
     """Completes the kind, and after it the names of the orders that the cluster has."""
     earlier = ctx.params.get("args") or ()
+    if earlier and arguments.is_whole_order(earlier[0]):
+        earlier = ()
     if len(earlier) > 1:
         return []
     # If the kind is a separate argument, as in `ksuser ow<Tab>`, complete only the name.
@@ -160,6 +163,11 @@ def complete_order(ctx: Context, param: Parameter, typed: str) -> list[str]:
     else:
         return complete_kind(ctx, param, typed)
     return [candidate for candidate in candidates if candidate.startswith(typed)]
+
+
+def complete_file(_: Context, __: Parameter, typed: str) -> list[CompletionItem]:
+    """Lets the shell complete a path."""
+    return [CompletionItem(typed, type="file")]
 
 
 def _order_names(ctx: Context, kind: str) -> list[str]:
@@ -191,9 +199,15 @@ CLUSTER = (
         ["--kubeconfig"],
         type=click.Path(path_type=Path, dir_okay=False),
         envvar="C5C3_KUBECONFIG",
+        callback=suggestions.remember_option,
         help="The kubeconfig file. Default: KUBECONFIG, or ~/.kube/config.",
     ),
-    Option(["--context"], metavar="NAME", help="The kubeconfig context for the management cluster."),
+    Option(
+        ["--context"],
+        metavar="NAME",
+        callback=suggestions.remember_option,
+        help="The kubeconfig context for the management cluster.",
+    ),
 )
 COMMON = (
     *CLUSTER,

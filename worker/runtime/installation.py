@@ -29,6 +29,7 @@ class Installation:
     temporal_namespace_id  tells the Temporal of a `run` from another at the same address
     login                  "kubeconfig" for a `run` outside a pod, which has a person's rights and no ServiceAccount
     silent_clusters        the target clusters from which the watcher receives nothing, separated by commas
+    operator_version       the release of the Lease's holder
     """
 
     temporal: str = EXTERNAL
@@ -37,6 +38,7 @@ class Installation:
     temporal_namespace_id: str = ""
     login: str = ""
     silent_clusters: str = ""
+    operator_version: str = ""
 
     @property
     def is_run(self) -> bool:

@@ -20,6 +20,7 @@ from typing import Any
 import yaml
 
 from workflows.api.controlplane import ControlPlane
+from workflows.api.documents import LimitedLoader, TooComplex
 from workflows.children.manifests import Manifests
 from workflows.children.state import matches_manifest
 from workflows.controlplane import manifests, reasons
@@ -137,8 +138,8 @@ def build_secret_values(plane: ControlPlane, source: LoginSource, bundle: str) -
 def lacks_plane_url(plane: ControlPlane, document: str) -> bool:
     """True if this `clouds.yaml` has clouds, and none of them has the Keystone URL of the plane's spec."""
     try:
-        entries = _mapping_at(yaml.safe_load(document), "clouds").values()
-    except (yaml.YAMLError, ValueError, RecursionError):
+        entries = _mapping_at(yaml.load(document, LimitedLoader), "clouds").values()
+    except (yaml.YAMLError, ValueError):
         return False
     urls = {_without_api_version(_scalar_text(_mapping_at(entry, "auth").get("auth_url"))) for entry in entries}
     return bool(urls) and _without_api_version(plane.auth_url) not in urls
@@ -234,14 +235,16 @@ def _describe_deleting(secret: Body) -> str:
 
 
 def _parse_cloud_entry(plane: ControlPlane, document: str) -> dict[str, Any]:
-    return _mapping_at(yaml.safe_load(document), "clouds", plane.cloud_name)
+    return _mapping_at(yaml.load(document, LimitedLoader), "clouds", plane.cloud_name)
 
 
 def _describe_spec_mismatch(plane: ControlPlane, document: str) -> str:
     """Compares a person's `clouds.yaml` with the spec. Returns the first fault as the end of a sentence, if any."""
     try:
         cloud = _parse_cloud_entry(plane, document)
-    except (yaml.YAMLError, ValueError, RecursionError):
+    except TooComplex as error:
+        return f"clouds.yaml {error}"
+    except (yaml.YAMLError, ValueError):
         # Leave out the parser's error, because it could quote a password.
         return "clouds.yaml is not valid YAML"
     if not cloud:

@@ -29,6 +29,7 @@ from activities.clients import proxies, text_files
 from activities.clients.keyfile import anonymous_file
 from activities.clients.kube import plugin
 from activities.clients.kube.transport import Transport
+from workflows.api.documents import LimitedDecoder, LimitedLoader, TooComplex
 
 Fields = dict[str, Any]
 T = TypeVar("T")
@@ -141,13 +142,15 @@ def _as_bad_kubeconfig(failure: str) -> Iterator[None]:
 
 
 def _load_json_or_yaml(text: str) -> object:
-    with suppress(ValueError, RecursionError):
+    with suppress(ValueError):
         # Try JSON first, because it may be indented with tabs, which YAML forbids.
-        return json.loads(text)
+        return json.loads(text, cls=LimitedDecoder)
     # Strip trailing whitespace, because PyYAML rejects a tab at the end of a line.
     text = "\n".join(line.rstrip() for line in text.split("\n"))
     try:
-        return next((each for each in yaml.safe_load_all(text) if each), {})
+        return next((each for each in yaml.load_all(text, LimitedLoader) if each), {})
+    except TooComplex as error:
+        raise _UnusableKubeconfig(f"it {error}") from None
     except Exception as error:
         # Catch every exception, because PyYAML raises built-in errors for malformed dates and tagged values.
         mark = getattr(error, "problem_mark", None)

@@ -17,6 +17,8 @@ from tests.support.watcher.place import Place, patiently, place_on
 from tests.support.watcher.program import Program, program
 from tests.support.watcher.runs import state, until_state
 from watcher.leader import NAME
+from worker.runtime.installation import Installation
+from worker.runtime.release import version
 from workflows.api.kinds import LEASE
 
 __all__ = ["program"]  # a fixture
@@ -106,3 +108,4 @@ async def test_lease_is_released_on_sigterm(
     lease = await patiently(lambda: place.management.get(LEASE, "c5c3-system", NAME))
     assert lease
     assert lease["spec"]["holderIdentity"] == ""
+    assert Installation.of(lease).operator_version == version()

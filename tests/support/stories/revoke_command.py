@@ -9,7 +9,6 @@ from unittest.mock import AsyncMock
 from activities.lockout.activity import LockoutEnforcer
 from activities.lockout.passes import LockoutPassRunner
 from tests.support.world import run
-from worker.cli import kubeconfig
 from worker.cli.revoke import revoke
 from workflows.api.kinds import LEASE
 from workflows.api.lockout import LABELS, Lockout
@@ -17,10 +16,9 @@ from workflows.lockout.contract import LeaseRef
 from workflows.registry import REGISTRY
 
 
-async def command(story, namespace="team-a", context=None, **options):
+async def command(story, namespace="team-a", **options):
     """Runs `revoke`, by default without waiting. Returns the exit code."""
     reach = SimpleNamespace(registry=REGISTRY, clusters=AsyncMock(return_value=story.world.clusters))
-    reach.settings = SimpleNamespace(cluster_options=kubeconfig.options(None, context))
     given = {"cluster": "", "plane": None, "undo": False, "disable_projects": False, "yes": True, "output": "text"}
     return await revoke.run(reach, namespace=namespace, **({"timeout": 0} | given | options))
 

@@ -21,7 +21,7 @@ from worker.cli.verbs import ClusterCommand
 from workflows.declared import ALL_KINDS
 from workflows.registry import with_planes
 
-VERBS = ("explain", "describe", "wait", "credentials", "resync", "rotate", "refresh", "pause", "unpause")
+VERBS = ("explain", "describe", "wait", "credentials", "resync", "rotate", "refresh")
 
 
 @pytest.fixture(autouse=True)
@@ -54,6 +54,7 @@ def parsed(verb: str, words: str) -> object:
 )
 def test_every_command_accepts_every_way_of_naming_an_order(words: str, cluster: str) -> None:
     assert {parsed(verb, words) for verb in VERBS} == {("KeystoneProject", "a", "b", cluster)}
+    assert parsed("pause", words) == parsed("unpause", words) == [("KeystoneProject", "a", "b", cluster)]
 
 
 def test_rotate_and_refresh_need_no_kind() -> None:
@@ -121,7 +122,7 @@ def test_wait_finds_the_orders_of_a_file_or_a_folder(tmp_path: Path, encoding: s
     [
         ("", "no order in the standard input"),
         ("a: b\ntoken: s3cret: [", "not valid YAML (line 2)"),
-        ("- " * 15_000, "not valid YAML"),
+        ("- " * 15_000, "more than 100 levels"),
         ("{apiVersion: c5c3.io/v1alpha1, kind: KeystoneUser}", "without metadata.name"),
         (MANIFESTS, "given twice"),
     ],

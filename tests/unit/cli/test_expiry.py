@@ -13,9 +13,11 @@ from rich.console import Console
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
+from tests.support.command_line import given_options
 from tests.support.expiry import DAY, HOUR, START, credential, with_status
 from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli.act import pause
+from worker.cli.arguments import OrderName
 from worker.cli.doctor.check import Check
 from worker.cli.doctor.orders import expiring
 from worker.cli.explain import printing, report
@@ -119,17 +121,18 @@ async def test_pause_warns_if_a_credential_can_expire(
     kind: str, raw: Object, warning: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     ref = OrderRef(kind=kind, cluster="", namespace="team-a", name="app")
-    reach = cast(Any, SimpleNamespace(registry=with_planes(()), cluster_options=(None, "west 2")))
+    reach = cast(Any, SimpleNamespace(registry=with_planes(())))
     monkeypatch.setattr(
         pause.SelectedOrder, "read", AsyncMock(return_value=pause.SelectedOrder(reach, FakeApiServer(), ref, raw))
     )
     monkeypatch.setattr(pause.SelectedOrder, "annotate", AsyncMock(return_value=True))
-    assert await pause.pause(reach, ref=ref, output="text") == 0
+    with given_options("--context=west 2"):
+        assert await pause.pause(reach, named=[OrderName(ref.kind, ref.namespace, ref.name)], output="text") == 0
     printed = capsys.readouterr()
     assert printed.out == f"{ref.workflow_id}: paused\n"
     assert warning in printed.err
     assert bool(printed.err) == bool(warning)
-    assert (f"`c5c3-orders unpause {ref.workflow_id} '--context=west 2'`" in printed.err) == bool(warning)
+    assert (f"`c5c3-orders '--context=west 2' unpause {ref.workflow_id}`" in printed.err) == bool(warning)
 
 
 @pytest.mark.parametrize(

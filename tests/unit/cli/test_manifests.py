@@ -70,7 +70,7 @@ def test_a_misspelt_order_is_refused(tmp_path, fields):
         (f"{A}---\n{A}{B}", r"line 11\). Is a --- missing"),
         (f"{A}---\n" + yaml.safe_dump([order("b")]), "not an object"),
         (f"{A}---\n{B}\tspec: 1\n", r"not valid YAML \(line 10\)"),
-        ("a: " + "[" * 200_000, "not valid YAML"),
+        ("a: " + "[" * 200_000, "more than 100 levels"),
     ],
     ids=["no separator", "a bare list", "a leading tab", "deep nesting"],
 )

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from pathlib import Path
+import re
 from types import SimpleNamespace
 
 import pytest
 
 from activities.clients.errors import NotServed
+from tests.support.command_line import given_options
 from worker.cli.clients import settings
 from worker.cli.doctor.installation import management, permissions
 from worker.cli.doctor.plane import stores
+from worker.cli.errors import sanitize_line
+from worker.cli.explain.remedies import chapters
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_USER, KORC_PROJECT, SECRET
 from workflows.api.orders.keystoneservice import KeystoneServiceSpec
@@ -70,11 +73,12 @@ async def remedy_for_crd(cluster, kind, given):
 
 
 async def test_install_command_keeps_the_operators_namespace_and_the_cluster():
-    given = settings(operator_namespace="ops").for_cluster(Path("/my config"), "prod")
+    given = settings(operator_namespace="ops")
     where = "'--kubeconfig=/my config' --context=prod"
-    command = f"`c5c3-orders install --operator-namespace ops {where} | kubectl {where} apply --server-side"
-    assert command in (await permissions.checks(empty_cluster(), given, "", "admin"))[0].remedy
-    assert command in await remedy_for_crd(empty_cluster(), KEYSTONE_USER, given)
+    command = f"`c5c3-orders {where} install --operator-namespace ops | kubectl {where} apply --server-side"
+    with given_options("--kubeconfig=/my config", "--context=prod"):
+        assert command in sanitize_line((await permissions.checks(empty_cluster(), given, "", "admin"))[0].remedy)
+        assert command in sanitize_line(await remedy_for_crd(empty_cluster(), KEYSTONE_USER, given))
     assert "--serve NAMESPACE --operator-namespace ops" in await remedy_for_crd(
         empty_cluster(), CONTROL_PLANE, settings()
     )
@@ -110,3 +114,42 @@ def test_setup_eso_tenant_is_suggested_only_for_the_store_that_it_creates(ref, i
 def test_deleting_a_foreign_object_is_suggested_only_if_it_manages_nothing(kind, is_import, is_offered):
     advice = describe_foreign_child(kind, "a", "b", is_import=is_import)
     assert ("or delete the object" in advice, "including the data" in advice) == (is_offered, not is_offered)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "c5c3-orders% doctor, and then c5c3-orders% resync KeystoneUser:a/b",
+        "Run `c5c3-orders% openbao setup-eso-tenant a --url U --kubeconfig FILE`.",
+        "kubectl% -n ops exec deployment/c5c3-orders -- c5c3-orders doctor",
+        "c5c3-orders openbao setup-database-tenant a cp --context prod",
+        "run on cluster edge: kubectl create namespace a && kubectl delete namespace a",
+        "run `kubectl get namespaces` on cluster edge",
+        "run `c5c3-orders doctor` in a worker pod",
+        "If c5c3-orders manages it, start `c5c3-orders worker`",
+    ],
+)
+def test_context_is_added_once_and_only_to_commands_for_the_same_cluster(text):
+    with given_options("--context=prod"):
+        assert sanitize_line(sanitize_line(text.replace("%", ""))) == text.replace("%", " --context=prod")
+
+
+def test_kubeconfig_from_the_environment_is_repeated_only_for_kubectl(monkeypatch):
+    monkeypatch.setenv("C5C3_KUBECONFIG", "k")
+    with given_options():
+        assert (
+            sanitize_line("c5c3-orders install | kubectl apply") == "c5c3-orders install | kubectl --kubeconfig=k apply"
+        )
+
+
+def test_every_command_in_the_remedies_gets_the_context():
+    with given_options("--context=prod"):
+        helps = [
+            sanitize_line(row.help) for part in chapters() for table in part.tables for row in table.reasons.values()
+        ]
+    assert set(re.findall(r"`(?:kubectl|c5c3-orders) ([-\w=]+`?)", " ".join(helps))) <= {
+        "--context=prod",
+        "run",
+        "run`",
+        "openbao`",
+    }

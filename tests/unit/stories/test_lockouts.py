@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from activities.clients.errors import ClusterError
+from tests.support.command_line import given_options
 from tests.support.stories.revoke_command import command, followed, one_pass, recorded, revoked, settle, undone
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import roles_of, story_test
@@ -379,5 +380,6 @@ async def test_unresponsive_worker_and_a_failed_lockout_pass_are_reported(story,
 
 @story_test
 async def test_suggested_undo_reaches_the_same_cluster(story, capsys):
-    await command(story, context="prod eu")
-    assert capsys.readouterr().out.endswith("c5c3-orders revoke team-a --undo '--context=prod eu'\n")
+    with given_options("--context=prod eu"):
+        await command(story)
+    assert capsys.readouterr().out.endswith("c5c3-orders '--context=prod eu' revoke team-a --undo\n")

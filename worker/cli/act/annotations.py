@@ -15,7 +15,7 @@ from typing import Self
 
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli import kubeconfig, lookup, orders
+from worker.cli import lookup, orders
 from worker.cli.clients import CliClients, is_forbidden
 from worker.cli.errors import CommandError, print_stderr
 from worker.cli.orders import Order
@@ -40,7 +40,6 @@ class SelectedOrder:
         self.kind = clients.registry[ref.kind]
         self.raw = raw
         self.gone = False
-        self._clients = clients
         self._cluster = cluster
         self._handled_before = self.status.get(LAST_RESYNC)
 
@@ -133,9 +132,8 @@ class SelectedOrder:
         return False
 
     def suggest(self, verb: str) -> str:
-        """Returns a command for this order. It repeats --context, because another cluster may have the same order."""
-        options = kubeconfig.options(*self._clients.cluster_options)
-        return shlex.join(("c5c3-orders", verb, self.ref.workflow_id, *options))
+        """Returns a command for this order."""
+        return shlex.join(("c5c3-orders", verb, self.ref.workflow_id))
 
     def keeps_changing(self) -> CommandError:
         return CommandError(f"{self.ref.workflow_id} keeps changing and could not be annotated; try again")

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 
 from activities.clients.errors import ClusterError
 from worker.cli import show
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
+from worker.cli.arguments import OrderName
 from worker.cli.clients import CliClients
 from worker.cli.errors import print_stderr
 from worker.cli.rotations import describe_expiry, expiry_of_order
@@ -24,27 +26,33 @@ class PauseResult(Model):
     changed: bool
 
 
-async def pause(clients: CliClients, *, ref: OrderRef, output: str) -> int:
-    subject = await SelectedOrder.read(clients, ref)
-    result = await _set_paused(subject, paused=True)
-    _print(result, "paused" if result.changed else "already paused", output)
-    _warn_of_expiry(subject)
-    return 0
+class PauseResults(Model):
+    """The result for several orders."""
+
+    orders: list[PauseResult]
 
 
-async def unpause(clients: CliClients, *, ref: OrderRef, output: str) -> int:
-    subject = await SelectedOrder.read(clients, ref)
-    result = await _set_paused(subject, paused=False)
-    await _warn_of_paused_plane(clients, *plane_of(subject.raw))
-    _print(result, "unpaused" if result.changed else "was not paused", output)
-    return 0
-
-
-def _print(result: PauseResult, state: str, output: str) -> None:
+async def pause(clients: CliClients, *, named: Sequence[OrderName], output: str, paused: bool = True) -> int:
+    # Read all orders first, so that nothing changes if a name is mistyped.
+    subjects = [await SelectedOrder.read(clients, OrderRef(**name._asdict())) for name in dict.fromkeys(named)]
+    changed, unchanged = ("paused", "already paused") if paused else ("unpaused", "was not paused")
+    results = []
+    for subject in subjects:
+        result = await _set_paused(subject, paused=paused)
+        results.append(result)
+        if output not in show.DATA:
+            print(f"{result.order}: {changed if result.changed else unchanged}", flush=True)
+        if paused:
+            _warn_of_expiry(subject)
+        else:
+            await _warn_of_paused_plane(clients, *plane_of(subject.raw))
     if output in show.DATA:
-        show.print_data(result, output)
-    else:
-        print(f"{result.order}: {state}")
+        show.print_data(PauseResults(orders=results) if len(named) > 1 else results[0], output)
+    return 0
+
+
+async def unpause(clients: CliClients, *, named: Sequence[OrderName], output: str) -> int:
+    return await pause(clients, named=named, output=output, paused=False)
 
 
 async def _set_paused(subject: SelectedOrder, *, paused: bool) -> PauseResult:

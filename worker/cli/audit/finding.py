@@ -7,6 +7,7 @@ from enum import Enum
 
 from pydantic import Field
 
+from worker.cli.show import Advice
 from workflows.api.meta import Model
 
 
@@ -36,7 +37,7 @@ class AuditFinding(Model):
     problem: Problem
     order: str = ""
     text: str
-    remedy: str
+    remedy: Advice
     confirmable: bool = Field(False, exclude=True)
     is_note: bool = Field(False, exclude=True)
 

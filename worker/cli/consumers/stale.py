@@ -17,6 +17,7 @@ from worker.cli.consumers import pods, replacement
 from worker.cli.consumers.pods import Consumer, Owner
 from worker.cli.names import join_truncated
 from worker.cli.orders import Order
+from worker.cli.show import Advice
 from workflows.api.kinds import SECRET
 from workflows.api.meta import Model
 from workflows.api.secret import secret_name
@@ -33,7 +34,7 @@ class StaleWorkload(Model):
     name: str
     expires: datetime | None
     message: str
-    remedy: str
+    remedy: Advice
 
 
 def has_credential(order: Order) -> bool:
@@ -102,14 +103,14 @@ def _describe_workload(clients: CliClients, order: Order, consumer: Consumer) ->
             f" {consumer.secret}. That credential {deadline.text}. Restart the workload, unless Reloader or"
             " another tool is already doing so"
         ),
-        remedy=_restart_advice(owner, order.namespace, clients.settings.cluster_options),
+        remedy=_restart_advice(owner, order.namespace),
     )
 
 
-def _restart_advice(owner: Owner, namespace: str, cluster_options: Sequence[str]) -> str:
+def _restart_advice(owner: Owner, namespace: str) -> str:
     if owner.api_version == "apps/v1" and owner.kind in _ROLLED_OUT:
         target = f"{owner.kind.lower()}/{owner.name}"
-        return shlex.join(["kubectl", *cluster_options, "-n", namespace, "rollout", "restart", target])
+        return shlex.join(["kubectl", "-n", namespace, "rollout", "restart", target])
     # Do not suggest a command that deletes these pods, because a Job would lose its work, and a bare pod would not be
     # recreated.
     if owner.kind == "Job":

@@ -8,6 +8,7 @@ from enum import Enum
 from pydantic import Field
 
 from worker.cli.clients import describe_error, is_forbidden
+from worker.cli.show import Advice
 from workflows.api.meta import Model
 
 AS_ADMINISTRATOR = "run `c5c3-orders doctor` as a cluster administrator"
@@ -31,7 +32,7 @@ class Check(Model):
     area: str
     state: CheckState
     text: str
-    remedy: str = ""
+    remedy: Advice = ""
     skipped: bool = False
     unneeded: str = Field("", exclude=True)
 

@@ -26,6 +26,7 @@ from worker.cli.explain.remedies import remedy
 from worker.cli.explain.runs import ExplainedRun
 from worker.cli.orders import Order
 from worker.cli.rotations import CredentialDates, credential_of, expiry_of_order
+from worker.cli.show import Advice
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Condition, Model
@@ -44,7 +45,7 @@ class ExplainedCondition(Model):
     since: datetime | None = None
     stale: bool = False
     meaning: str = ""
-    help: str = ""
+    help: Advice = ""
     who: str = Field("", exclude=True)
     message_has_remedy: bool = Field(False, exclude=True)
 

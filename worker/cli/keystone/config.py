@@ -124,7 +124,7 @@ def _load_cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
         # `defaults`.
         in_files = [known for known in loader.get_cloud_names() if known not in (loader.envvar_key, "defaults")]
         if name is None and "auth_url" not in variables:
-            name = _only_cloud(in_files)
+            name = _only_cloud(loader, in_files)
         if name is not None and name not in in_files:
             hint = _USE_OPENRC if "auth_url" in variables else ""
             raise CommandError(f"there is no cloud {name!r}: {_describe_known_clouds(loader, in_files)}{hint}")
@@ -183,7 +183,11 @@ def _validate_ca_file(ca_file: str) -> str:
     return path
 
 
-def _only_cloud(clouds: list[str]) -> str:
+def _only_cloud(loader: CloudConfigLoader, clouds: list[str]) -> str:
+    if not clouds and loader.config_filename:
+        raise CommandError(
+            f"{loader.config_filename} has no clouds: add the admin cloud, or source an admin openrc file"
+        )
     if not clouds:
         raise CommandError(f"there is no clouds.yaml and no OS_AUTH_URL: {_NO_CLOUD}")
     if len(clouds) > 1:

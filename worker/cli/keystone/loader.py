@@ -15,6 +15,7 @@ from openstack.config import OpenStackConfig
 
 from activities.clients import text_files
 from worker.cli.errors import CommandError
+from workflows.api.documents import LimitedDecoder, LimitedLoader, TooComplex
 
 QUOTE = "put values with special characters in single quotes"
 _TEXT_KEYS = ("password", "secret", "name", "_id", "-id", "domain")
@@ -37,7 +38,9 @@ class CloudConfigLoader(OpenStackConfig):
             except OSError:
                 # Skip unreadable files as `openstack` does, because often only root can read those in /etc/openstack.
                 continue
-            return path, _parse_file(path, content)
+            parsed = _parse_file(path, content)
+            # openstacksdk fails on a `clouds` key without a value.
+            return path, {"clouds": {}} if parsed == {"clouds": None} else parsed
         return None, None
 
     def _validate_config_file(self, path: str, data: Any) -> bool:
@@ -50,8 +53,10 @@ def _parse_file(path: str, content: bytes) -> Any:
     """Parses a file as JSON or YAML. An error names only the line's number, because the line may have a password."""
     try:
         if path.endswith(".json"):
-            return json.loads(content)
+            return json.loads(content, cls=LimitedDecoder)
         return yaml.load(content, _VerbatimLoader)
+    except TooComplex as error:
+        fault = f"it {error}"
     except json.JSONDecodeError as error:
         fault = f"line {error.lineno} is not valid JSON"
     except yaml.MarkedYAMLError as error:
@@ -59,7 +64,7 @@ def _parse_file(path: str, content: bytes) -> Any:
         fault = f"{place} is not valid YAML. Use spaces instead of tabs, and {QUOTE}"
     except (yaml.YAMLError, UnicodeError):
         fault = "it has a control character, or is not saved as UTF-8"
-    except (ValueError, LookupError, AttributeError, RecursionError):
+    except (ValueError, LookupError, AttributeError):
         fault = f"it is not valid YAML; {QUOTE}"
     if line := _line_with_special_space(content):
         fault = f"line {line} contains a no-break space or a similar character. Replace it with a normal space"
@@ -74,7 +79,7 @@ def _line_with_special_space(content: bytes) -> int | None:
     return None
 
 
-class _VerbatimLoader(yaml.SafeLoader):
+class _VerbatimLoader(LimitedLoader):
     """A YAML loader that reads keys, names, ids and secrets as strings, even if they look like `0123` or `yes`."""
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:

@@ -16,6 +16,7 @@ from worker.cli.keystone import config
 from worker.cli.keystone.config import AdminCloud
 from workflows.api import probed_login
 from workflows.api.controlplane import ControlPlane
+from workflows.api.documents import LimitedLoader, TooComplex
 from workflows.api.kinds import LEASE, SECRET
 from workflows.logins.clouds import CACERT, DOCUMENT
 
@@ -52,6 +53,8 @@ def cloud_in(encoded: Mapping[str, str], cloud_name: str) -> Iterator[AdminCloud
 def _entry(data: dict[str, bytes], cloud_name: str) -> dict[str, object]:
     """Returns one cloud from clouds.yaml. The parser's error is dropped, because it may quote the password."""
     try:
-        return dict(yaml.safe_load(data[DOCUMENT])["clouds"][cloud_name])
+        return dict(yaml.load(data[DOCUMENT], LimitedLoader)["clouds"][cloud_name])
+    except TooComplex as error:
+        raise CommandError(f"the clouds.yaml in the credential Secret {error}") from None
     except (yaml.YAMLError, KeyError, TypeError, ValueError):
         raise CommandError(f"the credential Secret has no clouds.yaml with the cloud {cloud_name!r}") from None

@@ -72,7 +72,7 @@ def report_unread(listed: OrderList, selection: Selection, given: CommandLineSet
         )
     elif undefined:
         serve = given.serve_planes or "NAMESPACE"
-        command = settings.install_command(serve, given.operator_namespace, given.cluster_options)
+        command = settings.install_command(serve, given.operator_namespace)
         print_stderr(f"error: the order CRDs are not installed. Install the Helm chart, or run: {command}")
     if not hidden:
         return

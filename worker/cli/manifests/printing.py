@@ -12,6 +12,7 @@ import yaml
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.kubeconfig import BadKubeconfig
+from worker.cli import cluster_errors
 from worker.cli import kubeconfig as kubeconfigs
 from worker.cli.errors import print_stderr
 from workflows.api import kinds
@@ -69,8 +70,10 @@ def read(kind: Kind, namespace: str | None, name: str, kubeconfig: Path | None, 
         return asyncio.run(get())
     except NotServed:
         return None
-    except (BadKubeconfig, ClusterError, TimeoutError) as error:
-        raise Unreachable(str(error) or "the cluster did not respond") from None
+    except ClusterError as error:
+        raise Unreachable(cluster_errors.describe(error)) from None
+    except (BadKubeconfig, TimeoutError) as error:
+        raise Unreachable(str(error) or "the cluster did not respond. Check your network and --context") from None
 
 
 class _KubectlDumper(yaml.SafeDumper):

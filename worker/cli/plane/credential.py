@@ -14,6 +14,7 @@ import yaml
 from worker.cli.errors import CommandError
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.login import AdminIdentity
+from workflows.api.documents import LimitedLoader, TooComplex
 from workflows.logins import clouds
 
 
@@ -32,9 +33,11 @@ def render_clouds_yaml(entry: clouds.Cloud, cloud: AdminCloud, admin: AdminIdent
 def with_auth_url(text: str, cloud_name: str, url: str) -> str:
     """Replaces one cloud's `auth_url` in a `clouds.yaml`, and keeps all other text. Raises CommandError."""
     try:
-        node: Any = yaml.compose(text, yaml.SafeLoader)
+        node: Any = yaml.compose(text, LimitedLoader)
         for key in ("clouds", cloud_name, "auth", "auth_url"):
             node = {name.value: value for name, value in node.value}[key]
+    except TooComplex as error:
+        raise CommandError(f"the stored clouds.yaml {error}. Add --credential to replace it") from None
     except (yaml.YAMLError, AttributeError, KeyError, TypeError, ValueError):
         # The parser's error is dropped, because it may quote the password.
         raise CommandError(

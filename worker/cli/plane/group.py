@@ -105,7 +105,12 @@ def _init_plane(namespace: str | None, **given: Any) -> None:
         Option(["--credential", "new_credential"], is_flag=True, help="Replace the admin credential with your own."),
         _OS_CLOUD,
         Option(["--auth-url"], metavar="URL", help="Keystone's new URL."),
-        Option(["--cacert"], metavar="FILE", help="The CA certificates for Keystone. They replace the current ones."),
+        Option(
+            ["--cacert"],
+            metavar="FILE",
+            shell_complete=verbs.complete_file,
+            help="The CA certificates for Keystone. They replace the current ones.",
+        ),
         _DRY_RUN,
         *verbs.CLUSTER,
     ],

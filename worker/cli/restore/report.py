@@ -14,6 +14,7 @@ from rich.progress import MofNCompleteColumn, Progress
 from worker.cli import show
 from worker.cli.errors import print_stderr
 from worker.cli.restore.inventory import order_of
+from worker.cli.show import Advice
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT
 from workflows.api.meta import Model
@@ -40,7 +41,7 @@ class ReportEntry(Model):
     order: str
     child: str
     message: str = ""
-    command: str = ""
+    command: Advice = ""
 
 
 class RestoreReport(Model):

@@ -13,7 +13,7 @@ from functools import partial
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import show
-from worker.cli.clients import CliClients
+from worker.cli.clients import CliClients, describe_error
 from worker.cli.errors import CommandError, print_stderr
 from worker.cli.reads import in_batches
 from worker.cli.restore import finalizers, installation, logins, report, statuses
@@ -89,7 +89,7 @@ async def prepare(
             # Continue only after errors that concern this one object, because any other error would recur for every
             # child.
             if error.status not in (400, 404, 409, 422):
-                raise CommandError(f"{error}. Run the command again before you start K-ORC") from None
+                raise CommandError(f"{describe_error(error)}. Run the command again before you start K-ORC") from None
             failed.append(report.entry(child, str(error)))
         advance()
 

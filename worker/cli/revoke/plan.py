@@ -16,6 +16,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from activities.lockout.owners import find_orders
 from worker.cli.arguments import MANAGEMENT
+from worker.cli.clients import describe_error
 from worker.cli.errors import CommandError
 from worker.cli.names import join_truncated, qualified_namespace
 from worker.cli.revoke.projects import Project, read_projects
@@ -137,7 +138,8 @@ async def _require_namespace(clusters: Clusters, namespace: str, cluster: str) -
         live = await (await clusters.get(cluster)).get(NAMESPACE, None, namespace)
     except (ClusterError, BadKubeconfig, UnregisteredCluster) as error:
         raise CommandError(
-            f"{problem}, and the namespace cannot be read: {error}. If the name is correct, give it its own entry with"
+            f"{problem}, and the namespace cannot be read: {describe_error(error)}. If the name is correct,"
+            " give it its own entry with"
             " `c5c3-orders plane assign`, and then revoke it."
         ) from None
     if live is None:

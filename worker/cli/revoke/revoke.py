@@ -19,7 +19,7 @@ from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster
 from worker.cli import show
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients
+from worker.cli.clients import CliClients, describe_error
 from worker.cli.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.names import qualified_namespace
 from worker.cli.revoke.plan import RevokePlan, plan_revocation, same_name_on_other_clusters
@@ -139,7 +139,7 @@ async def run(
     if output in show.DATA:
         show.print_data(result, output)
     else:
-        options = (*(("--plane", plane) if plane else ()), *clients.settings.cluster_options)
+        options = ("--plane", plane) if plane else ()
         _show(result, requests, qualified_namespace(namespace, cluster), options)
     return 0 if result.complete else 1
 
@@ -180,7 +180,7 @@ async def _request_lockout(management: Cluster, plan: RevokePlan) -> _LockoutReq
     try:
         lockout = await _write_lease(management, plan)
     except ClusterError as error:
-        return _LockoutRequest(plan, plan.request, f"the request could not be recorded: {error}")
+        return _LockoutRequest(plan, plan.request, f"the request could not be recorded: {describe_error(error)}")
     return _LockoutRequest(plan, lockout, "" if plan.planes else _NO_PLANE)
 
 
@@ -228,7 +228,7 @@ async def _reread(management: Cluster, request: _LockoutRequest) -> _LockoutRequ
     try:
         lease = await management.get(LEASE, lockout.plane_namespace, lockout.name)
     except ClusterError as error:
-        return request if error.transient else replace(request, failure=str(error))
+        return request if error.transient else replace(request, failure=describe_error(error))
     current = Lockout.of(lease) if lease else None
     if current is None:
         return replace(

@@ -6,7 +6,6 @@ A failure or a signal ends the test early, but the team is deleted in any case. 
 from __future__ import annotations
 
 import asyncio
-import shlex
 import signal
 import time
 from collections.abc import Awaitable, Callable, Sequence
@@ -18,6 +17,7 @@ from worker.cli.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.keystone import config
 from worker.cli.selftest.logins import TeamLogin
 from worker.cli.selftest.team import LABEL, Team
+from worker.cli.show import Advice
 from workflows.api.meta import Model
 
 _INTERRUPTED = 130
@@ -30,7 +30,7 @@ class StepResult(Model):
     passed: bool
     seconds: float
     message: str
-    remedy: str = ""
+    remedy: Advice = ""
 
 
 class SelfTestReport(Model):
@@ -173,8 +173,7 @@ async def run(
     if left:
         kinds = ",".join(dict.fromkeys(clients.kinds[ref.kind].plural for ref in team.uids))
         print_stderr(f"these orders may still exist: {', '.join(left)}")
-        kubectl = shlex.join(["kubectl", *clients.settings.cluster_options])
-        print_stderr(f"to finish deleting them: {kubectl} -n {namespace} delete {kinds} -l {LABEL}={team.name}")
+        print_stderr(f"to finish deleting them: kubectl -n {namespace} delete {kinds} -l {LABEL}={team.name}")
     if report.is_interrupted:
         return _INTERRUPTED
     return 0 if passed else 1

@@ -12,7 +12,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients
+from worker.cli.clients import CliClients, describe_error
 from worker.cli.errors import CommandError, print_stderr
 from worker.cli.explain.remedies import Remedy, remedy
 from worker.cli.manifests.team import orders_of
@@ -155,7 +155,7 @@ class _WaitProgress:
         except ClusterError as error:
             if not error.transient:
                 raise
-            self.cause = str(error)
+            self.cause = describe_error(error)
             self.advice = []
         if time.monotonic() - self._began > _QUIET_SECONDS and self.cause != self._printed:
             self._printed = self.cause

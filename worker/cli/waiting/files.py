@@ -20,6 +20,7 @@ import yaml
 from activities.clients import text_files
 from worker.cli.arguments import SHORT_NAMES
 from worker.cli.errors import print_stderr
+from workflows.api.documents import TOO_DEEP, LimitedComposer, LimitedDecoder, TooComplex
 from workflows.api.kinds import Kind
 
 if TYPE_CHECKING:
@@ -116,8 +117,8 @@ def _read_files(paths: Sequence[str], recursive: bool) -> Iterator[tuple[str, by
 
 
 def _flatten_lists(source: str, documents: list[Any]) -> Iterator[dict[str, Any]]:
-    """Yields the documents, with each List replaced by its items."""
-    for document in documents:
+    """Yields the documents, with each List replaced by its items. A List's aliases of one item count once."""
+    for document in {id(document): document for document in documents}.values():
         if document is None:
             continue
         if not isinstance(document, dict):
@@ -138,10 +139,15 @@ def _parse_documents(source: str, content: bytes) -> list[Any]:
     for part in _SEPARATOR.split(text):
         try:
             documents += _json_values(part.removeprefix("---")) or _yaml_documents(part)
+        except TooComplex as error:
+            raise click.UsageError(f"{source} {error}.") from None
         except _MissingSeparator as error:
             line = first_line + error.line
             raise click.UsageError(f"{source} repeats a key of an object (line {line}). Is a --- missing?") from None
-        except (yaml.YAMLError, ValueError, LookupError, AttributeError, RecursionError) as error:
+        except (yaml.YAMLError, ValueError, LookupError, AttributeError) as error:
+            # libyaml reads ahead, so it can reach its own nesting limit first.
+            if "nesting depth" in str(getattr(error, "problem", "")):
+                raise click.UsageError(f"{source} {TOO_DEEP}.") from None
             mark = getattr(error, "problem_mark", None)
             place = f" (line {first_line + mark.line})" if mark else ""
             raise click.UsageError(f"{source} is not valid YAML{place}.") from None
@@ -151,12 +157,14 @@ def _parse_documents(source: str, content: bytes) -> list[Any]:
 
 def _json_values(text: str) -> list[Any]:
     """Parses JSON values that follow each other, as `jq` prints them. Empty if the text is not JSON."""
-    decoder = json.JSONDecoder()
+    decoder = LimitedDecoder()
     values = []
     position = 0
     while start := _VALUE.search(text, position):
         try:
             value, position = decoder.raw_decode(text, start.start())
+        except TooComplex:
+            raise
         except ValueError:
             return []
         values.append(value)
@@ -178,7 +186,7 @@ class _MissingSeparator(Exception):
         self.line = line
 
 
-class _LenientComposer(yaml.composer.Composer):
+class _LenientComposer(LimitedComposer):
     """Accepts a repeated anchor, as kubectl does. It also replaces libyaml's composer, which deep nesting crashes."""
 
     def compose_node(self: Any, parent: yaml.Node | None, index: Any) -> yaml.Node | None:

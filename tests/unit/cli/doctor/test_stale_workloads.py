@@ -10,6 +10,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from activities.clients.errors import ClusterError
+from tests.support.command_line import given_options
 from worker.cli.doctor.check import CheckState
 from worker.cli.doctor.orders import restarts
 from worker.cli.orders import order_of
@@ -73,8 +74,7 @@ async def checks(ordered, *pods, written=0, error=None):
         return {"items": [{"metadata": {"managedFields": fields}}]}
 
     clusters = SimpleNamespace(management=SimpleNamespace(pages=pages, list=secrets))
-    settings = SimpleNamespace(cluster_options=("--context", "prod"))
-    reach = SimpleNamespace(clusters=AsyncMock(return_value=clusters), registry=REGISTRY, settings=settings)
+    reach = SimpleNamespace(clusters=AsyncMock(return_value=clusters), registry=REGISTRY)
     return await restarts.checks(reach, [ordered])
 
 
@@ -111,7 +111,8 @@ async def test_deployment_is_named_once_with_the_deadline_of_its_oldest_containe
     (warning,) = await warnings(ordered, pod(-3), pod(-5), pod(0))
     assert warning.text.startswith("Deployment books/my-web still uses a replaced credential")
     assert deadline in warning.text
-    assert warning.remedy == "kubectl --context prod -n books rollout restart deployment/my-web"
+    with given_options("--context=prod"):
+        assert warning.model_dump()["remedy"] == "kubectl --context=prod -n books rollout restart deployment/my-web"
     assert await warnings(ordered, pod(-1)) == []
 
 

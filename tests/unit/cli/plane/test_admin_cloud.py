@@ -42,6 +42,7 @@ def unquoted(password):
     ("text", "cause"),
     [
         (None, "there is no clouds.yaml and no OS_AUTH_URL"),
+        *((text, "clouds.yaml has no clouds: add") for text in ("", "# empty\n", "{}", "clouds: {}", "clouds:")),
         (yaml.safe_dump({"clouds": {"a": {"auth": AUTH}, "b": {"auth": AUTH}}}), "with --os-cloud (a, b)"),
         ("clouds:\n  mine: {auth: {password: s3cret\n", "cannot be read"),
         *((unquoted(f"{sign}s3cret"), "line 5 is not valid YAML") for sign in ("*", "!", "!!", "@", "%", "`", "|")),

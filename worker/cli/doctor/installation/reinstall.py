@@ -38,7 +38,7 @@ def advice(settings: CommandLineSettings, accounts: list[tuple[str, str]], *, ne
     if any(account != (namespace, ACCOUNT) for account in accounts):
         return ""
     serve = settings.serve_planes or ("NAMESPACE" if needs_planes else "")
-    command = install_command(serve, namespace, settings.cluster_options, force=True)
+    command = install_command(serve, namespace, force=True)
     return (
         f"Without Helm, run `{command}` with a CLI of the same version as the operator."
         " This overwrites manual changes to CRDs and roles"

@@ -1,0 +1,188 @@
+"""Whole commands against a fake API server: failures, several orders, versions, completion and the help's examples."""
+
+import asyncio
+import json
+import os
+import re
+from pathlib import Path
+from unittest.mock import Mock
+
+import click
+import pytest
+import yaml
+from click.shell_completion import ShellComplete
+from click.testing import CliRunner
+
+from activities.clients.errors import ClusterError
+from tests.support.command_line import closed_port
+from tests.support.fakes.static_apiserver import serving
+from worker.cli.__main__ import main
+from worker.cli.clients import describe_error
+from worker.runtime.installation import Installation
+from workflows.reconcile.naming import WATCHER_LEASE
+
+COMMANDS = (
+    "list",
+    "get",
+    "explain ksuser/b",
+    "wait ksuser/b --timeout 0",
+    "wait --all --timeout 0",
+    "credentials ksuser/b",
+    "resync ksuser/b",
+    "rotate b",
+    "refresh b",
+    "pause ksuser/b",
+    "unpause ksuser/b",
+    "install --serve a",
+    "plane assign a/cp b",
+    "plane unassign a/cp b",
+    "plane update a/cp --auth-url https://127.0.0.1:1",
+    "revoke b -y",
+    "doctor",
+    "selftest --plane a/cp --timeout 0.3",
+    "audit",
+    "after-restore",
+    "version",
+)
+
+
+@pytest.fixture(autouse=True)
+def server(tmp_path, monkeypatch):
+    for name in [name for name in os.environ if name.startswith(("C5C3_", "OS_", "BAO_", "KUBERNETES_", "COLUMNS"))]:
+        monkeypatch.delenv(name)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("KUBECONFIG", "config")
+    with serving(tmp_path / "config") as started, closed_port() as address:
+        monkeypatch.setenv("TEMPORAL_ADDRESS", address)
+        yield started
+
+
+def run(command):
+    return CliRunner().invoke(main, command, catch_exceptions=False)
+
+
+def edit_kubeconfig(pattern, replacement):
+    Path("config").write_text(re.sub(pattern, replacement, Path("config").read_text()))
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_unusable_cluster_is_reported_with_cause_and_next_step(server, command):
+    server.refusal = 401, "Unauthorized"
+    assert "expired or invalid. Log in again" in run(command).output
+    with closed_port() as address:
+        edit_kubeconfig(r"127.0.0.1:\d+", address)
+        assert f"API server at http://{address}: Connection refused. Check your network" in run(command).output
+
+
+@pytest.mark.parametrize(
+    ("status", "reason", "advice"),
+    [
+        (401, "Unauthorized", "Renew them in the Secret that registers the cluster"),
+        (0, "ClientConnectorCertificateError", "cannot establish TLS with the API server of cluster edge"),
+        (0, "TimeoutError", "no response while reading Secret a/b"),
+        (503, "ServiceUnavailable", "try again later"),
+        (200, "Unreadable", "the server address"),
+    ],
+)
+def test_failure_of_a_target_cluster_has_its_own_advice(status, reason, advice):
+    assert advice in describe_error(ClusterError("reading Secret a/b on cluster edge", status, reason, "cause"))
+
+
+def test_several_orders_are_paused_only_if_all_exist(server):
+    server.add_order("keystoneprojects", "b")
+    server.add_order("keystoneprojects", "c")
+    assert run("pause ksproj/b ksproj/missing").exit_code == 1
+    assert (
+        run("pause ksproj/b ksproj/c ksproj/b").stdout == "KeystoneProject:a/b: paused\nKeystoneProject:a/c: paused\n"
+    )
+    assert [order["changed"] for order in json.loads(run("unpause ksproj b c -o json").stdout)["orders"]] == [
+        True,
+        True,
+    ]
+    assert json.loads(run("unpause ksproj b -o json").stdout)["changed"] is False
+
+
+@pytest.mark.parametrize("verb", ["explain", "describe", "resync", "rotate", "refresh", "credentials"])
+def test_command_for_one_order_says_so_when_given_several(verb):
+    result = run(f"{verb} ksuser/b ksuser/c")
+    assert result.exit_code == 2
+    assert re.search("once for each order|Specify one order", result.stderr)
+
+
+def test_command_in_an_error_repeats_the_context_and_can_be_run(server):
+    server.add_order("keystoneusers", "b")
+    command = re.findall("`c5c3-orders (.*?)`", run("resync ksuser/b --timeout 0 --context prod").stderr)[0]
+    assert command == "--context=prod explain KeystoneUser:a/b"
+    assert "is Ready" in run(command).stdout
+
+
+def test_version_adds_the_operators_and_keeps_stdout_and_the_exit_code(server, monkeypatch):
+    def note(command="version"):
+        result = run(command)
+        assert (result.exit_code, result.stdout) == (0, run("--version").output)
+        return result.stderr
+
+    assert "no operator has run in ops" in note("version --operator-namespace ops")
+    server.objects["leases", WATCHER_LEASE] = {"metadata": {}}
+    assert "do not report it" in note()
+    server.objects["leases", WATCHER_LEASE] = Installation(operator_version="1.2.3").named_in({"metadata": {}})
+    assert note() == "operator 1.2.3\n"
+    for output in ("json", "yaml"):
+        assert yaml.safe_load(run(f"version -o {output}").output)["operatorVersion"] == "1.2.3"
+    assert note("version --client") == ""
+    server.refusal = 403, "Forbidden"
+    assert "do not have permission" in note()
+    monkeypatch.setattr("worker.cli.operator_version._SECONDS", 0.01)
+    monkeypatch.setattr("worker.runtime.installation.read", lambda *_: asyncio.sleep(5))
+    assert "did not respond" in note()
+    monkeypatch.delenv("KUBECONFIG")
+    assert note() == ""
+
+
+def all_commands(command=main, path=()):
+    yield path, command
+    for name, below in getattr(command, "commands", {}).items():
+        yield from all_commands(below, (*path, name))
+
+
+def test_every_file_option_completes_paths():
+    typed = [["run", "--kubeconfig"], ["openbao", "all", "--token-file"]]
+    for path, command in all_commands():
+        files = [
+            param for param in command.params if param.metavar in ("FILE", "PATH") or isinstance(param.type, click.Path)
+        ]
+        typed += [[*path, param.opts[0]] for param in files]
+    for words in typed:
+        assert [item.type for item in ShellComplete(main, {}, "", "").get_completions(words, "t")] == ["file"], words
+
+
+def test_second_order_is_completed(server):
+    server.add_order("keystoneusers", "b")
+    (item,) = ShellComplete(main, {}, "", "").get_completions(["pause", "ksproj/c"], "ksuser/")
+    assert item.value == "ksuser/b"
+
+
+def help_examples():
+    """Returns the arguments of each example, up to a pipe."""
+    helps = "\n".join(run([*path, "--help"]).stdout for path, _ in all_commands()).replace("\\\n", "")
+    return re.findall(rf"(?:^ *|<\(|:  )c5c3-orders ((?:{'|'.join(main.commands)}) [^|)\n]*)", helps, re.MULTILINE)
+
+
+def test_every_example_in_the_help_succeeds(server, monkeypatch):
+    """The functions that need Keystone or start the operator are replaced, so only their arguments are checked."""
+    for function in ("worker.cli.plane.assign.run", "worker.cli.plane.update.run", "watcher.standalone.program.run"):
+        monkeypatch.setattr(function, Mock())
+    server.add_order("keystoneprojects", "reporting")
+    Path("tenant.yaml").write_text("{apiVersion: c5c3.io/v1alpha1, kind: KeystoneProject, metadata: {name: reporting}}")
+    examples = help_examples()
+    assert len(examples) >= 15
+    for example in examples:
+        result = run(example)
+        assert result.exit_code == 0, (example, result.output)
+
+
+def test_service_example_orders_its_database_from_another_control_plane():
+    (example,) = [example for example in help_examples() if example.startswith("new service")]
+    planes = {order["kind"]: order["spec"]["controlPlaneRef"] for order in yaml.safe_load_all(run(example).stdout)}
+    assert planes["MariaDBDatabase"] != planes["KeystoneService"]

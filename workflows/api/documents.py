@@ -1,0 +1,80 @@
+"""Limits the nesting of the YAML and JSON that users supply, and the expansion of YAML aliases.
+
+Without the limits, a few hundred bytes can keep a parser, or the code that walks its result, busy for hours.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import yaml
+
+MAX_DEPTH = 100
+MAX_ALIASED = 100_000
+"""The number of keys and values that the aliases of one document may repeat."""
+
+TOO_DEEP = f"is nested more than {MAX_DEPTH} levels deep"
+
+
+class TooComplex(ValueError):
+    """A document exceeds a limit. The message follows the name of the file, and quotes none of its content."""
+
+
+class LimitedComposer(yaml.composer.Composer):
+    """Raises TooComplex as soon as a document would exceed a limit with its aliases expanded."""
+
+    def compose_document(self) -> yaml.Node | None:
+        self._depth = 0
+        self._aliased = 0
+        return super().compose_document()
+
+    def compose_node(self: Any, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
+        if self._depth >= MAX_DEPTH:
+            raise TooComplex(TOO_DEEP)
+        is_alias = self.check_event(yaml.AliasEvent)
+        self._depth += 1
+        node = super().compose_node(parent, index)
+        if is_alias:
+            self._count_aliased(node, self._depth)
+        self._depth -= 1
+        return node
+
+    def _count_aliased(self, node: yaml.Node, depth: int) -> None:
+        # A node gets its end mark once it is complete, so one without it contains the alias.
+        if node.end_mark is None:
+            raise TooComplex("has an alias that refers to itself")
+        if depth > MAX_DEPTH:
+            raise TooComplex(TOO_DEEP)
+        self._aliased += 1
+        if self._aliased > MAX_ALIASED:
+            raise TooComplex(f"has aliases that expand to more than {MAX_ALIASED:,} values")
+        if isinstance(node, yaml.CollectionNode):
+            for entry in node.value:
+                for child in entry if isinstance(node, yaml.MappingNode) else (entry,):
+                    self._count_aliased(child, depth + 1)
+
+
+class LimitedLoader(LimitedComposer, yaml.SafeLoader):
+    def __init__(self, stream: str | bytes) -> None:
+        yaml.SafeLoader.__init__(self, stream)
+
+
+class LimitedDecoder(json.JSONDecoder):
+    """Raises TooComplex for JSON that is nested too deeply."""
+
+    def raw_decode(self, s: str, idx: int = 0) -> tuple[Any, int]:
+        try:
+            document, end = super().raw_decode(s, idx)
+        except RecursionError:
+            raise TooComplex(TOO_DEEP) from None
+        _check_depth(document, 1)
+        return document, end
+
+
+def _check_depth(value: object, depth: int) -> None:
+    if depth > MAX_DEPTH:
+        raise TooComplex(TOO_DEEP)
+    if isinstance(value, dict | list):
+        for child in value.values() if isinstance(value, dict) else value:
+            _check_depth(child, depth + 1)
