@@ -8,7 +8,7 @@ import pytest
 
 from worker.cli import lookup
 from worker.cli.arguments import OrderName, Selection, WaitGoal
-from worker.cli.clients import settings
+from worker.cli.clients import CliClients, settings
 from worker.cli.doctor.plane import planes
 from worker.cli.errors import CommandError
 from worker.cli.explain.remedies import chapters, remedy
@@ -20,7 +20,6 @@ from worker.cli.waiting import wait
 from workflows.api.controlplane import ControlPlane
 from workflows.api.requests import ROTATE
 from workflows.reconcile.order import OrderRef
-from workflows.registry import REGISTRY
 
 
 async def wait_for_users(monkeypatch, names, condition, generation=1, annotations=None):
@@ -35,7 +34,7 @@ async def wait_for_users(monkeypatch, names, condition, generation=1, annotation
         return SimpleNamespace(get=get)
 
     monkeypatch.setattr(lookup, "home", home)
-    reach = SimpleNamespace(registry=REGISTRY, kinds=REGISTRY.resources)
+    reach = CliClients(None, settings(), None, None)
     named = [OrderName(kind="KeystoneUser", cluster="", namespace="shop", name=name) for name in names]
     return await wait.run(reach, named=named, goal=WaitGoal("Ready"), timeout=0.4, output="text")
 
