@@ -58,7 +58,7 @@ class Subscriptions:
     def follow_secret(self, key: ObjectKey) -> None:
         self._secrets.add(key)
 
-    async def change(self, until: float) -> bool:
+    async def change(self, until: float, *, of_other_order: bool = False) -> bool:
         """Waits for an event of the order's children. False on a timeout, or if `slots` does not allow the wait."""
         if until <= time.monotonic():
             return False
@@ -69,7 +69,8 @@ class Subscriptions:
         subscribing = [self._subscribe_to_children(scope) for scope in scopes if scope not in self._open]
         subscribing += [self._subscribe_to_secret(key) for key in self._secrets if key not in self._open]
         await _best_effort_read(run_concurrently(*subscribing), until - time.monotonic())
-        if not await slots.wait_for(self.backend, self._cache.changed, until - time.monotonic()):
+        wait = slots.wait_for_other_order if of_other_order else partial(slots.wait_for, self.backend)
+        if not await wait(self._cache.changed, until - time.monotonic()):
             return False
         while self._changed_secrets:
             await _best_effort_read(self._reader.get(self._changed_secrets.pop()), max(until - time.monotonic(), 1))

@@ -9,6 +9,7 @@ from contextlib import suppress
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.clients import slots
 from tests.support.stories.tenants import reported, roles_of, story_test
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_APPLICATION_CREDENTIAL
 
@@ -116,3 +117,20 @@ async def test_ready_order_that_is_not_deleted_blocks_a_deletion_even_while_its_
     del story.admin.objects[child]
     await story.part_is_deleted("role")
     assert (await story.world.torn_down(story.part("one", "role"))).held
+
+
+@story_test
+async def test_waiting_teardowns_leave_half_of_the_slots_and_all_writes_to_other_orders(story):
+    worker = slots.BackendSlots(4)
+    running = {}
+
+    async def tear_down(part):
+        running[part] = worker.enter()
+        await story.world.torn_down(story.part("one", part))
+        assert running.pop(part).writes
+
+    await story.delete("one")
+    teardowns = asyncio.gather(*map(tear_down, ("project", "user", "role")))
+    await asyncio.sleep(1)
+    assert [activity.counts for activity in running.values()] == [False, False]
+    await teardowns
