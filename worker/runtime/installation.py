@@ -7,7 +7,7 @@ Lease without valid ones belongs to an installation with an external Temporal.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 
 from activities.clients.kube.cluster import Cluster, Object
 from workflows.api.kinds import LEASE
@@ -17,6 +17,8 @@ RUN = "run"
 EXTERNAL = "external"
 
 _TERM = "c5c3.io/term"
+_VERSION_TERM = "c5c3.io/operator-version-term"
+"""Release 0.6.0 renews `_TERM`, but keeps the annotations that it does not know. This term shows if those are stale."""
 
 
 @dataclass(frozen=True)
@@ -49,12 +51,16 @@ class Installation:
         annotations = lease["metadata"].get("annotations") or {}
         if annotations.get(_TERM) != _leadership_term(lease):
             return cls()
-        return cls(**{field.name: annotations.get(_annotation_key(field.name), field.default) for field in fields(cls)})
+        read = cls(**{field.name: annotations.get(_annotation_key(field.name), field.default) for field in fields(cls)})
+        if annotations.get(_VERSION_TERM) != annotations[_TERM]:
+            return replace(read, operator_version="", silent_clusters="")
+        return read
 
     def named_in(self, lease: Object) -> Object:
         """Returns the Lease with this installation's annotations, marked as valid for the current holder's term."""
         ours = {_annotation_key(field.name): getattr(self, field.name) for field in fields(self)}
-        annotations = {**(lease["metadata"].get("annotations") or {}), **ours, _TERM: _leadership_term(lease)}
+        terms = dict.fromkeys((_TERM, _VERSION_TERM), _leadership_term(lease))
+        annotations = {**(lease["metadata"].get("annotations") or {}), **ours, **terms}
         kept = {key: value for key, value in annotations.items() if value or key not in ours}
         return {**lease, "metadata": {**lease["metadata"], "annotations": kept}}
 
