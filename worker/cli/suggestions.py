@@ -12,14 +12,16 @@ import shlex
 import click
 from click.core import ParameterSource
 
+_TENANT_VERBS = "new|list|get|explain|describe|wait|credentials|resync|rotate|refresh|pause|unpause"
 _VERBS = {
-    "c5c3-orders": "new|list|get|explain|describe|wait|credentials|resync|rotate|refresh|pause|unpause|install|plane"
-    "|revoke|doctor|selftest|audit|after-restore|version|openbao setup",
+    "c5c3-orders": f"{_TENANT_VERBS}|install|plane|revoke|doctor|selftest|audit|after-restore|version|openbao setup"
+    "|(?<=start `c5c3-orders )run",
     "kubectl": "-n|annotate|apply|create|delete|describe|explain|get|label|patch",
 }
+_LIMITED_VERBS = f"{__name__}.verbs"
 _END_OF_COMMAND = re.compile(r"[`|&]|[.,;] |$")
 _RUNS_ELSEWHERE = {
-    "c5c3-orders": re.compile(r"` (in a worker pod|on the same machine|with your own kubeconfig)"),
+    "c5c3-orders": re.compile(r"in a worker pod|` (on the same machine|with your own kubeconfig)"),
     "kubectl": re.compile(r"(`|\brun) on cluster "),
 }
 """The words with which a text sends the user to a place where the options do not apply."""
@@ -35,19 +37,26 @@ def remember_option(ctx: click.Context, option: click.Parameter, value: object) 
     return value
 
 
+def limit_to_tenant_commands(namespace: str) -> None:
+    """Keeps the options out of the platform team's commands, because they may select a target cluster."""
+    if ctx := click.get_current_context(silent=True):
+        ctx.meta[_LIMITED_VERBS] = {"c5c3-orders": _TENANT_VERBS, "kubectl": f"-n {re.escape(namespace)} |explain"}
+
+
 def with_cluster_options(text: str) -> str:
     """Returns the text with the recorded options in each command that lacks them."""
     ctx = click.get_current_context(silent=True)
-    for program, options in (ctx.meta.get(__name__, {}) if ctx else {}).items():
+    meta = ctx.meta if ctx else {}
+    for program, options in meta.get(__name__, {}).items():
         if not _RUNS_ELSEWHERE[program].search(text):
-            text = _insert_options(text, program, options)
+            text = _insert_options(text, program, meta.get(_LIMITED_VERBS, _VERBS)[program], options)
     return text
 
 
-def _insert_options(text: str, program: str, options: dict[str, object]) -> str:
+def _insert_options(text: str, program: str, verbs: str, options: dict[str, object]) -> str:
     def insert(match: re.Match[str]) -> str:
         arguments = _END_OF_COMMAND.split(text[match.end() :], maxsplit=1)[0]
         return shlex.join([program, *(f"{name}={value}" for name, value in options.items() if name not in arguments)])
 
     # A command after `--` runs in a pod.
-    return re.sub(rf"(?<!-- )(?<![\w/-]){program}(?= ({_VERBS[program]})\b)", insert, text)
+    return re.sub(rf"(?<!-- )(?<![\w/-]){program}(?= ({verbs})\b)", insert, text)

@@ -117,6 +117,21 @@ def test_command_in_an_error_repeats_the_context_and_can_be_run(server):
     assert "is Ready" in run(command).stdout
 
 
+@pytest.mark.parametrize(("reads_plane", "option"), [(True, " --context=prod"), (False, "")])
+def test_context_that_cannot_read_the_plane_is_repeated_only_in_a_tenants_commands(server, reads_plane, option):
+    server.add_order("keystoneusers", "b")
+    order = server.objects["keystoneusers", "b"]
+    order["spec"]["controlPlaneRef"]["namespace"] = "openstack"
+    commands = "c5c3-orders@ resync b, kubectl@ -n a get x, c5c3-orders% revoke a, kubectl% -n a-plane delete x"
+    order["status"]["conditions"][0] |= {"status": "False", "message": re.sub("[@%]", "", commands)}
+    respond = server.respond
+    if not reads_plane:
+        forbidden = 403, {"kind": "Status", "reason": "Forbidden"}
+        server.respond = lambda path, body: forbidden if "/openstack/" in path else respond(path, body)
+    printed = " ".join(run("explain ksuser/b --context prod").stdout.split())
+    assert commands.replace("@", " --context=prod").replace("%", option) in printed
+
+
 def test_version_adds_the_operators_and_keeps_stdout_and_the_exit_code(server, monkeypatch):
     def note(command="version"):
         result = run(command)
@@ -131,6 +146,10 @@ def test_version_adds_the_operators_and_keeps_stdout_and_the_exit_code(server, m
     for output in ("json", "yaml"):
         assert yaml.safe_load(run(f"version -o {output}").output)["operatorVersion"] == "1.2.3"
     assert note("version --client") == ""
+    rolled_back = server.objects["leases", WATCHER_LEASE]
+    rolled_back["spec"] = {"leaseTransitions": 1}
+    rolled_back["metadata"]["annotations"]["c5c3.io/term"] = "1"
+    assert "do not report it" in note()
     server.refusal = 403, "Forbidden"
     assert "do not have permission" in note()
     monkeypatch.setattr("worker.cli.operator_version._SECONDS", 0.01)

@@ -126,6 +126,8 @@ def test_deleting_a_foreign_object_is_suggested_only_if_it_manages_nothing(kind,
         "run on cluster edge: kubectl create namespace a && kubectl delete namespace a",
         "run `kubectl get namespaces` on cluster edge",
         "run `c5c3-orders doctor` in a worker pod",
+        "run `c5c3-orders doctor` with that permission, or in a worker pod",
+        "the server of `c5c3-orders run` is down, so start `c5c3-orders% run` again",
         "If c5c3-orders manages it, start `c5c3-orders worker`",
     ],
 )

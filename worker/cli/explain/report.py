@@ -15,7 +15,7 @@ from pydantic import Field
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
-from worker.cli import lookup, orders
+from worker.cli import lookup, orders, suggestions
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.clients import CliClients, describe_error
 from worker.cli.consumers import stale
@@ -95,6 +95,8 @@ async def build_report(clients: CliClients, ref: OrderRef) -> ExplainReport:
         _find_latest_run(clients, ref, order, gaps),
         _find_stale_workloads(clients, order),
     )
+    if _PLANE_PART in gaps.hidden:
+        suggestions.limit_to_tenant_commands(ref.namespace)
     if run is None and _PLANE_PART in gaps.hidden:
         # Do not claim that the workflow is missing. The kubeconfig may point to a target cluster, whose orders have
         # different workflow IDs.
