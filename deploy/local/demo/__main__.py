@@ -86,7 +86,7 @@ async def demonstrate(instance: str, *, once: bool, clustered: bool) -> None:
     except asyncio.CancelledError:
         console.print(f"\nThe stack keeps running until `{_make(here, 'down')}`.")
     except PartError:
-        console.print(f"\nThe stack is no longer responding. `{_make(here, 'status')}` shows the state of each part.")
+        console.print(f"\nThe stack has stopped. `{_make(here, 'status')}` shows the state of each part.")
 
 
 async def _show(console: Console, here: Stack, progress: Shown, *, postpones_backup: bool) -> None:

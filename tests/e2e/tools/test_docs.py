@@ -283,7 +283,7 @@ async def test_the_tenants_tutorial_runs_in_one_shell(tenant: Shell) -> None:
     assert output.count("| project_id |") >= 2
     assert "RoleNotAllowed" in output
     assert "no access" not in output
-    assert output.endswith("refused, as it should be\n")
+    assert output.endswith("the credential is revoked\n")
 
 
 def test_docs_page_of_each_kind_applies_an_example_and_has_the_checked_commands() -> None:
