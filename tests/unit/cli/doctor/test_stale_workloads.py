@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from datetime import UTC, datetime, timedelta
+from itertools import count
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
@@ -106,6 +107,7 @@ VHOST = {"passwordGeneration": 2, "lastRotation": at(-1)}
         (order("RabbitMQVhost", VHOST | {"connectedUsers": ["v1"]}), "until its last connection closes"),
         (order("RabbitMQVhost", VHOST), "no longer works"),
     ],
+    ids=count(),  # a time in an ID would differ between pytest's processes
 )
 async def test_deployment_is_named_once_with_the_deadline_of_its_oldest_container(ordered, deadline):
     (warning,) = await warnings(ordered, pod(-3), pod(-5), pod(0))
