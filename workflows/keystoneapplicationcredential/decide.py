@@ -16,7 +16,7 @@ from workflows.children.controller import Keeps
 from workflows.children.manifests import Manifests, read_requested_generation
 from workflows.children.state import Phase
 from workflows.delivery.secret import delivered_reference, marks_with_delivered_secret
-from workflows.keystone import membership
+from workflows.keystone import korc, membership
 from workflows.keystone.membership import ROTATION_REFUSED
 from workflows.keystoneapplicationcredential import reasons
 from workflows.logins import clouds, passwords
@@ -123,8 +123,7 @@ def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | Non
 
 def password_state(user_order: Body, korc_user: Child | None, now: datetime) -> PasswordState:
     """Returns whether the password in this KeystoneUser's status stays, is due to be replaced, or is being replaced."""
-    if membership.condition_of(user_order, "UserReady").get("reason") == ROTATION_REFUSED:
-        # Keystone keeps rejecting the next password, so the current one remains valid.
+    if _keeps_password(user_order, korc_user):
         return PasswordState.CURRENT
     spec = KeystoneUserSpec.model_validate(user_order["spec"])
     status = KeystoneUserStatus.model_validate(user_order.get("status") or {})
@@ -136,6 +135,18 @@ def password_state(user_order: Body, korc_user: Child | None, now: datetime) -> 
     if status.next_password_rotation is not None and status.next_password_rotation <= now + _ABOUT_NOW:
         return PasswordState.DUE
     return PasswordState.CURRENT
+
+
+def _keeps_password(user_order: Body, korc_user: Child | None) -> bool:
+    """True if Keystone keeps rejecting the next password, and K-ORC can use the current one now.
+
+    A credential waits while its User is not Available, for example because Keystone rejects the admin credential.
+    K-ORC sets the next password just before that wait ends, and would then authenticate with the previous one.
+    """
+    if membership.condition_of(user_order, "UserReady").get("reason") != ROTATION_REFUSED or korc_user is None:
+        return False
+    is_applied = passwords.applied_password(korc_user) == korc_user.spec["resource"].get("passwordRef")
+    return korc.available(korc_user) and not is_applied
 
 
 def role_grant_times(assignments: Sequence[Body]) -> str:

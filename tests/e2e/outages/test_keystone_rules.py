@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from base64 import b64decode
 from datetime import datetime, timedelta
 
 import pytest
+import yaml
 
 from deploy.local import kube
 from tests.support.stack.failed_logins import failures
@@ -39,6 +41,34 @@ async def test_password_and_credential_rotate_together_without_a_wrong_password(
         await tenant.user.ready_with(passwordGeneration=generation)
         await tenant.credential.ready_with(previousCredentialGeneration=None)
     assert await tenant.user.logs_in()
+    assert await tenant.credential.logs_in()
+
+
+@pytest.mark.prove
+@pytest.mark.timeout(600)
+async def test_rotations_that_wait_for_the_admin_credential_send_no_wrong_password(real_stack, tenants):
+    tenant = tenants()
+    await tenant.ready()
+    secret = (real_stack.stack, "management", "secrets", "openstack", "cp-admin-password-cloud")
+    working = (await kube.get(*secret))["data"]
+    rejected = yaml.safe_load(b64decode(working["clouds.yaml"]))
+    rejected["clouds"]["admin"]["auth"]["username"] = "nobody"  # a wrong password would lock the admin out
+    await kube.patch(*secret, {"stringData": {"clouds.yaml": yaml.safe_dump(rejected)}})
+    try:
+        await tenant.user.edit(passwordGeneration=2)
+        await tenant.user.reads("UserReady", "RotationRefused", seconds=260)
+        await tenant.credential.edit(credentialGeneration=2)
+        await tenant.credential.wait_for_message("CredentialReady", "Credential generation 2")
+        assert await tenant.credential.logs_in()
+    finally:
+        await kube.patch(*secret, {"data": working})
+
+    async def state():
+        assert await failures(tenant) == 0
+        return await tenant.credential.status()
+
+    await until(state, lambda status: status["credentialGeneration"] == 2, 260, pause=0.05)
+    await tenant.credential.ready_with(credentialGeneration=2)
     assert await tenant.credential.logs_in()
 
 

@@ -35,6 +35,16 @@ KINDS: dict[type[Story], int] = {
 }
 """The number of random stories in CI. `make prove` and `make explore` play ten times as many."""
 KNOWN: dict[str, tuple[type[Story], str, str]] = {
+    "rotations of a password and a credential that both wait for the admin credential": (
+        Tenants,
+        V2_6,
+        """
+        Keystone refuses the plane's admin password
+        the user gets a new generation; a minute passes
+        nothing happens; 10 minutes pass
+        the credential gets a new generation; a minute passes
+        """,
+    ),
     "a user that is deleted while the revocation of its role is unconfirmed": (
         Sharing,
         V3_PRE,

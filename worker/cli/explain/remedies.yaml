@@ -243,8 +243,9 @@
           meaning: Keystone rejected the new password. The current password stays valid.
           who: platform
           help: >-
-            The message includes Keystone's response. Relax the rule that rejects the generated password, such as
-            `password_regex` under `[security_compliance]` in Keystone's configuration.
+            The message includes Keystone's response. For a 401, fix the ControlPlane's admin credential. For a 400,
+            relax the rule that rejects the generated password, such as `password_regex` under `[security_compliance]`
+            in Keystone's configuration.
         ServiceAccountsFailed:
           meaning: >-
             K-ORC reported a terminal error, the password has expired, or the user was deleted, disabled or renamed in

@@ -146,6 +146,11 @@ def test_credential_knows_when_its_users_password_is_about_to_change() -> None:
     assert state(USER, {"nextPasswordRotation": NOW}) is state(USER, passwordGeneration=2) is PasswordState.DUE
     assert state(CHANGING) is PasswordState.CHANGING
 
+    refused = {"conditions": [condition("UserReady", "False", reason=user_reasons.ROTATION_REFUSED)]}
+    assert state(CHANGING, refused) is PasswordState.CURRENT
+    assert state(reporting(CHANGING, LOGIN_REJECTED), refused) is PasswordState.CHANGING
+    assert state(found(CHANGING, appliedPasswordRef=OWN.name("password-v2")), refused) is PasswordState.CHANGING
+
 
 def test_rejected_password_is_not_retried_quickly_because_keystone_would_lock_the_user() -> None:
     user = annotated(USER, {korc.UNLATCHED_AT: ago(90).isoformat()})
