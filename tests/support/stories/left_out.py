@@ -90,6 +90,11 @@ DISABLED_DURING_WRITE = LeftOut(
     event="the administrator disables the user",
     when=lambda story: story.user_is_being_written(),
 )
+ENABLED_DURING_REVOCATION = LeftOut(
+    "test_user_that_is_enabled_during_a_revocation_has_no_access",
+    event="the administrator enables the user",
+    when=lambda story: story.revocations.is_active,
+)
 UNNOTICED_CHANGE = LeftOut("test_order_whose_user_is_disabled_is_not_ready_even_without_a_resync")
 RESTORED_WITHOUT_COMMAND = LeftOut("test_disabled_user_stays_disabled_although_korc_starts_right_after_a_restore")
 LATER_CREDENTIAL = LeftOut("test_credential_that_is_younger_than_the_restored_backup_ends_with_its_order")

@@ -29,12 +29,14 @@ class Revocations:
     """The lockouts of the story's tenant.
 
     requested  the story has had a request. Until then, a test may run a lockout by itself
+    is_active  a revocation was requested, and no undo has finished since
     ended      a revocation has reported that all access has ended, and no undo has followed
     """
 
     def __init__(self, story: Story) -> None:
         self.story = story
         self.requested = False
+        self.is_active = False
         self.ended = False
         self._lease = LeaseRef(namespace=story.plane, name=lease_name(story.plane, story.tenant, ""))
         self._known: set[str] = set()
@@ -57,7 +59,7 @@ class Revocations:
             await story.admin.create(LEASE, request.lease())
         else:
             await story.admin.patch(LEASE, story.plane, request.name, request.lease())
-        self.requested = True
+        self.requested = self.is_active = True
         self.ended = self.ended and not undo
         self._known |= story.logins()
         await self.turn()
@@ -74,6 +76,7 @@ class Revocations:
         following = await run(enforcer.enforce, self._lease)
         self._due = time.monotonic() + (following.seconds or SETTLED_SECONDS)
         lockout = await self.recorded()
+        self.is_active = lockout is not None and not (lockout.undo and lockout.settled)
         if lockout is not None and lockout.report is not None and lockout.phase is LockoutPhase.TAKEN:
             self.ended |= all(access.done for access in lockout.report.accesses)
 

@@ -148,6 +148,17 @@ def test_user_that_is_disabled_in_the_middle_of_a_rotation_stays_disabled() -> N
     play_limit(left_out.DISABLED_DURING_WRITE, Tenants, lines, fails_with="disabled is enabled again")
 
 
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A revoked user is manually enabled in Keystone")
+def test_user_that_is_enabled_during_a_revocation_has_no_access() -> None:
+    lines = """
+        the administrator disables the user
+        the namespace is revoked; a minute passes
+        nothing happens; a minute passes
+        the administrator enables the user; 10 minutes pass
+        """
+    play_limit(left_out.ENABLED_DURING_REVOCATION, Tenants, lines, fails_with="has finished, and this works: User")
+
+
 @pytest.mark.xfail(strict=True, raises=Limit, reason="A resource is manually disabled, changed or deleted in Keystone")
 def test_order_whose_user_is_disabled_is_not_ready_even_without_a_resync() -> None:
     lines = "the administrator disables the user"
