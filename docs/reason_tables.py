@@ -11,7 +11,7 @@ _LONGEST_REPEATED = 150
 """A fix with more characters than this is printed once, and other rows link to it."""
 
 Meanings = dict[str, tuple[Remedy, list[str]]]
-"""The distinct remedies of one reason by their text, each with its kinds and conditions."""
+"""The distinct fixes of one reason by their text, each with its kinds and conditions."""
 
 
 def reasons() -> str:

@@ -14,7 +14,7 @@ _KEY_BYTES = 32
 
 
 class BadKeys(ValueError):
-    """The folder of payload keys cannot be used. The message is one sentence with the remedy."""
+    """The folder of payload keys cannot be used. The message is one sentence with the fix."""
 
 
 def read_keys(folder: Path) -> Mapping[str, bytes]:
