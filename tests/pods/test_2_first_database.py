@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 import yaml
@@ -66,6 +67,14 @@ def test_pod_with_the_manuals_variables_connects_before_and_after_a_rotation(clu
         kubectl -n books logs shop
         kubectl -n books delete pod shop
     """
-    for rotate in ("true", "c5c3-orders rotate --now mdbdb/shop-db -n books"):
-        cluster.sh(rotate, as_tenant=True)
-        assert cluster.secret("shop-db")["username"] in cluster.sh(run_pod, as_tenant=True, stdin=json.dumps(pod))
+
+    def connected_user():
+        # With a stale cache, External Secrets fetches a second credential seconds after the first. Both are valid.
+        before = cluster.secret("shop-db")["username"]
+        (user,) = re.findall(r"(\S+)@", cluster.sh(run_pod, as_tenant=True, stdin=json.dumps(pod)))
+        assert user in (before, cluster.secret("shop-db")["username"])
+        return user
+
+    first = connected_user()
+    cluster.sh("c5c3-orders rotate --now mdbdb/shop-db -n books", as_tenant=True)
+    assert connected_user() != first
