@@ -180,7 +180,8 @@ async def test_batch_is_served_and_fully_deleted_despite_kills_and_a_sealed_open
         logins = (await witness.asked()).count(LOGIN)
         await batch.log_in()
         assert await batch.schemas() == {order.effective for order in batch.orders}
-        assert await batch.roles() == {order.role for order in batch.orders}
+        # A Ready order has a temporary second role while a step checks its user and schema.
+        await until(batch.roles, lambda roles: roles == {order.role for order in batch.orders}, 30)
         issued = len(await batch.users())
         assert issued >= COUNT
 
