@@ -258,9 +258,11 @@ async def test_target_namespace_without_the_operators_rolebinding_terminates_wit
         await check_removal(real_stack, orders, credentials)
 
 
-async def test_policy_that_denies_updates_is_named_and_the_deletion_continues_without_it(real_stack, admin):
+@pytest.mark.parametrize("first", ["namespace", "referring orders"])
+async def test_policy_that_denies_updates_is_named_and_the_deletion_continues_without_it(real_stack, admin, first):
     listing, _ = commands_under(PAGE, "Namespace stuck in Terminating")
-    user = (await new_team(real_stack, admin))["KeystoneUser"]
+    orders = await new_team(real_stack, admin)
+    user = orders["KeystoneUser"]
     password = await user.delivered()
     rule = {"apiGroups": ["c5c3.io"], "apiVersions": ["*"], "resources": ["*"], "operations": ["UPDATE"]}
     specs = {
@@ -276,9 +278,18 @@ async def test_policy_that_denies_updates_is_named_and_the_deletion_continues_wi
     try:
         edit = "kubectl -n books label ksuser/books-owner a=b --dry-run=server || true"
         await until(partial(admin.run, edit), lambda output: "denied request" in output)
+        if first == "referring orders":
+            for kind in ("KeystoneApplicationCredential", "KeystoneRoleAssignment"):
+                await admin.run(f"kubectl -n books delete {kind} --all --wait=false")
+                await until(orders[kind].live, lambda live: "change-freeze" in str(live["status"]))
+        assert await user.logs_in(password)
         await admin.run("kubectl delete namespace books --wait=false")
         await until(partial(admin.run, listing), lambda output: "change-freeze" in output, 60)
-        assert await user.logs_in(password)
+        # Referring orders that were deleted while Ready do not block the user's teardown. If the namespace goes first,
+        # they may not be Ready, because Kubernetes deletes Secrets and orders in any order.
+        if first == "referring orders":
+            await until(partial(user.logs_in, password), lambda token: token is None)
+        assert await user.live()
     finally:
         await admin.run("kubectl delete -f -", policy)
     await admin.run("kubectl wait --for=delete namespace/books --timeout=3m", seconds=200)
