@@ -19,6 +19,7 @@ from tests.support.upgrades.installing import (
     RELEASE_0_3,
     RELEASE_0_4,
     RELEASE_0_5,
+    RELEASE_0_6,
     install,
     installed,
 )
@@ -29,7 +30,7 @@ from tests.support.upgrades.round_trip import upgrade_and_roll_back
 pytestmark = pytest.mark.timeout(1800)
 
 
-@pytest.mark.parametrize("commit", [RELEASE_0_3, RELEASE_0_4, RELEASE_0_5])
+@pytest.mark.parametrize("commit", [RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6])
 async def test_orders_are_served_unchanged_after_an_upgrade_and_a_rollback(real_stack, tmp_path, commit):
     await upgrade_and_roll_back(real_stack, commit, tmp_path)
 

@@ -19,7 +19,7 @@ from tests.support.stack.previews import namespaces, restoring_assignments
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP, unique, until
 from tests.support.stack.tenants import Tenant
-from tests.support.upgrades.installing import PREVIOUS, installed
+from tests.support.upgrades.installing import RELEASE_0_6, installed
 from tests.support.upgrades.proof import patch
 
 pytestmark = pytest.mark.timeout(600)
@@ -101,7 +101,7 @@ async def test_rollback_with_a_prefix_and_secret_labels_in_use_deletes_nothing(r
         before = await state()
         assert len(before[-1]) == len(delivered)
 
-        async with installed(real_stack, PREVIOUS, tmp_path_factory.mktemp("previous")):
+        async with installed(real_stack, RELEASE_0_6, tmp_path_factory.mktemp("previous")):
             for order in preview:
                 await until(order.status, lambda status: "NamespaceNotAssigned" in str(status), 120)
             for order in named:

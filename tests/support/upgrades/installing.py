@@ -20,8 +20,9 @@ from deploy.local.parts.crds import load
 from tests.support import releases
 from tests.support.stack.stage import PLANES, Object, Stage
 
-PREVIOUS = "7afbcbf1"
+PREVIOUS = "3ba19da1"
 """A rollback to this release is supported."""
+RELEASE_0_6 = "7afbcbf1"
 RELEASE_0_5 = "e51107b6"
 RELEASE_0_4 = "93f78cae"
 RELEASE_0_3 = "3d252e16"
