@@ -185,7 +185,7 @@ async def test_group_role_that_was_revoked_while_its_order_had_no_lease_is_repor
     people = team.for_group()
     await team.ready(team.project, people)
     grant = "/projects/{projectID}/groups/{groupID}/roles/{roleID}".format(**await people.status())
-    (lease,) = [live for name, live in (await people.children()).items() if name.startswith("Lease/")]
+    (lease,) = [live for name, live in (await people.children()).items() if name.startswith("Lease/c5c3-claim-")]
     await real_stack.keystone.request("DELETE", grant)
     await real_stack.delete("management", LEASES, CP.namespace, lease["metadata"]["name"])
     await people.handle.signal("changed")

@@ -19,7 +19,7 @@ import aiohttp
 from activities.clients.kube.cluster import Object
 from deploy.local.part import Stack
 from workflows.mariadbdatabase.manifests import schema_label
-from workflows.reconcile.naming import CLAIMS, GRANT, claim_name
+from workflows.reconcile.naming import CLAIMS, GRANT, PREFIX, claim_name
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
@@ -61,7 +61,7 @@ class Original:
         copies: list[Object] = json.loads(text)
         for live in copies:
             del live["metadata"]["resourceVersion"]
-            if live["kind"] == "Lease" and live["metadata"]["labels"].get(CLAIMS) != GRANT:
+            if live["kind"] == "Lease" and live["metadata"]["labels"].get(CLAIMS) not in (GRANT, PREFIX):
                 live["metadata"]["name"] += f"-{stem}"
             elif live["kind"] == "Database":
                 live["metadata"]["labels"] |= schema_label(live["spec"]["name"])

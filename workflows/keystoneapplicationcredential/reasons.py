@@ -12,6 +12,7 @@ CREDENTIAL_READY = "CredentialReady"
 MINTED = "CredentialMinted"
 NO_ROLE = membership.NO_ROLE
 ROLE_NOT_ALLOWED = "RoleNotAllowed"
+COLLISION = "CredentialCollision"
 WAITING_FOR_CA = "WaitingForCABundle"
 WAITING = "WaitingForCredential"
 FAILED = "CredentialFailed"

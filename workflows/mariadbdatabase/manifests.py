@@ -79,7 +79,7 @@ Body = dict[str, Any]
 class DatabaseOrder(Model):
     """Holds all that the manifests depend on: the order, its plane, and OpenBao's address (`bao`).
 
-    new       the order has had no role in OpenBao yet, so nothing proves that it owns the schema
+    new       the order has had no role in OpenBao yet, or has no children, so nothing proves that it owns the schema
     refresh   the order's annotation that requests a new credential
     replaces  the name of the delivered credential, if its replacement is requested
     revokes   the time at which that credential was issued, if it and all older ones are to end at once

@@ -49,6 +49,18 @@ def access_revoked_failure(order: OrderRef, lockout: Lockout) -> GateFailure:
     )
 
 
+def prefix_taken_failure(prefix: str) -> GateFailure:
+    """Returns the refusal for an order whose child prefix another order has. Each condition supplies its own reason."""
+    return GateFailure(
+        reason="",
+        message=f"The names of this order's objects would start with {prefix!r}, but an order in another namespace or"
+        " cluster already uses these names, so this order is not reconciled. Delete it, which does not affect the"
+        " other order, and create it again with a different metadata.name. If you need this name, for example to"
+        " reclaim retained data, ask the platform team. The worker's log names the other order.",
+        requeue_after=FROZEN_SECONDS,
+    )
+
+
 def plane_not_found(plane_key: str) -> GateFailure:
     return GateFailure(
         reason=CONTROL_PLANE_NOT_FOUND,

@@ -26,7 +26,7 @@ def child_prefix(order: OrderRef, segment: str) -> str:
     """Returns the start of the names of the order's children: `<name>-<8 hex>-<segment>-`.
 
     The hash covers `<cluster>/<namespace>/<name>`. It distinguishes orders of the same name in different namespaces or
-    clusters.
+    clusters, but a tenant can find two with the same hash. `activities.projection.prefix` decides between those.
     """
     digest = hashlib.sha256(f"{order.labelled_cluster}/{order.namespace}/{order.name}".encode()).hexdigest()
     return f"{order.name}-{digest[:8]}-{segment}-"
@@ -74,9 +74,17 @@ CLAIMS = "c5c3.io/claims"
 """Label of a claim: the kind of the claimed identity."""
 GRANT = "roleassignment"
 """The value of that label for the claim on one role of a user or group on a project."""
+PREFIX = "prefix"
+"""The value of that label for the claim on a child prefix."""
 
 EXACT = "c5c3.io/claims-exactly"
 """Label of a service's claim that covers one spelling. Claims of earlier releases cover all spellings."""
+
+
+def prefix_claim_name(prefix: str) -> str:
+    """Returns the name of the Lease that claims a child prefix, such as `c5c3-prefix-app-1a2b3c4d-database`."""
+    # The name must not start with the prefix, or the Lease would be taken for a child.
+    return f"c5c3-prefix-{prefix.removesuffix('-')}"
 
 
 def claim_name(plane: str, kind: str, scope: str, name: str, *, exact: bool = False) -> str:

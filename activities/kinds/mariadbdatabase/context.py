@@ -62,12 +62,14 @@ _DEFAULT_STORE = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
 class DatabaseContext(StepContext):
     """A step context with accessors for a MariaDBDatabase.
 
-    bao      OpenBao's address, once the step has read it
-    journal  set by `resuming`, for work that may need several attempts
+    bao           OpenBao's address, once the step has read it
+    journal       set by `resuming`, for work that may need several attempts
+    is_childless  the step has found neither a Database nor a generator of the order
     """
 
     bao: OpenBaoAddress = field(default_factory=OpenBaoAddress)
     journal: Journal | None = None
+    is_childless: bool = False
 
     async def resuming(self, purpose: str) -> Self:
         """Returns the context with the journal of this work."""
@@ -111,7 +113,8 @@ class DatabaseContext(StepContext):
             spec=self.spec,
             plane=self.plane,
             bao=self.bao,
-            new=not order.status.get("roleName"),
+            # The status alone proves nothing. Earlier releases also wrote a role name into that of a rejected order.
+            new=self.is_childless or not order.status.get("roleName"),
             inherited=order.secret_metadata,
             refresh=order.refresh,
             replaces=order.replaces,

@@ -103,7 +103,7 @@ async def _deliver_refreshed_credential(ctx: DatabaseContext) -> None:
 
 async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
     inputs = await _read_plane_namespace(ctx, projection)
-    ctx = replace(ctx, bao=inputs.bao)
+    ctx = replace(ctx, bao=inputs.bao, is_childless=provision.is_childless(ctx.order, projection.seen))
     order = ctx.order
     prerequisites = await projection.drive(lambda seen: provision.decide_prerequisites(order, seen))
     if not prerequisites.verdict.status:

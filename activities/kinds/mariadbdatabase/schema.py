@@ -25,6 +25,7 @@ from workflows.api.openbao import OpenBaoAddress
 from workflows.delivery.database_engine import Role
 from workflows.mariadbdatabase import manifests, removal, schema
 from workflows.mariadbdatabase.removal import SchemaDisposition
+from workflows.reconcile.naming import prefix_claim_name
 from workflows.reconcile.observed import Observed
 
 _log = logging.getLogger(__name__)
@@ -38,6 +39,7 @@ class SchemaRemoval:
     claim_name                   the name of the Lease that claims it
     key                          the comment that marks it as the order's own on the server; empty if it has none
     had_database                 the order has had a Database, so mariadb-operator may have created the schema
+    is_unclaimed                 the order has a Database and no claim, as after a takeover from CobaltCore
     """
 
     cluster: Cluster
@@ -48,6 +50,7 @@ class SchemaRemoval:
     had_database: bool
     fate: SchemaDisposition
     servers: ReplicatedServers
+    is_unclaimed: bool = False
 
 
 async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Observed) -> SchemaRemoval | None:
@@ -79,6 +82,7 @@ async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Observed) ->
         had_database=had_database,
         fate=removal.decide_schema_disposition(ctx.inputs.ref, order, claim),
         servers=await ReplicatedServers.read(ctx),
+        is_unclaimed=claim is None and bool(removal.own_databases(ctx.marks, seen)),
     )
 
 
@@ -152,6 +156,18 @@ async def clean_up_dropped_schema(ctx: DatabaseContext, session: Session, leavin
             raise
 
 
+async def claim_schema_of_database(ctx: DatabaseContext, guard: WriteGuard, leaving: SchemaRemoval) -> None:
+    """Claims the schema of an order that was taken over from CobaltCore, while its Database still proves ownership.
+
+    Such a schema has no key, so its claim has none either.
+    """
+    if not leaving.is_unclaimed:
+        return
+    await guard.check()
+    namespace = ctx.inputs.order.plane_namespace
+    await claims.claim(ctx.management, namespace, leaving.claim_name, ctx.inputs.ref.workflow_id, ctx.marks.labels)
+
+
 async def release_or_retain_claims(
     ctx: DatabaseContext, guard: WriteGuard, claim_name: str, fate: SchemaDisposition
 ) -> None:
@@ -164,15 +180,23 @@ async def release_or_retain_claims(
     order_id = ctx.inputs.ref.workflow_id
     labels = ctx.marks.labels
     if fate is SchemaDisposition.KEPT:
-        # Create the claim if it is missing, because an order that was taken over from CobaltCore has none yet.
-        if await claims.claim(ctx.management, namespace, claim_name, order_id, labels) == order_id:
+        # Give a missing claim a key, because without one the next order of this name would accept any schema.
+        keyed = {**labels, manifests.SCHEMA_KEY: ctx.inputs.order.uid}
+        if await claims.claim(ctx.management, namespace, claim_name, order_id, keyed) == order_id:
             await claims.relabel(ctx.management, namespace, claim_name, dict.fromkeys(labels))
     elif await claims.holder_of(ctx.management, namespace, claim_name) == order_id:
         # Restore the labels, so that the claim is deleted below. It has none if an earlier order of
         # this name retained the schema.
         await claims.relabel(ctx.management, namespace, claim_name, labels)
-    keep = (manifests.unrevoked_name(ctx.inputs.ref), manifests.journal_name(ctx.inputs.ref))
-    await claims.drop(ctx.management, namespace, labels, keep=keep)
+    await release_schema_claims(ctx, guard)
+
+
+async def release_schema_claims(ctx: DatabaseContext, guard: WriteGuard) -> None:
+    """Deletes the claims that have the order's labels, except for the Leases that the teardown still needs."""
+    ref = ctx.inputs.ref
+    keep = (manifests.unrevoked_name(ref), manifests.journal_name(ref), prefix_claim_name(ctx.marks.prefix))
+    await guard.check()
+    await claims.drop(ctx.management, ctx.inputs.order.plane_namespace, ctx.marks.labels, keep=keep)
 
 
 async def add_key(ctx: DatabaseContext, guard: WriteGuard, claim_name: str) -> None:

@@ -23,7 +23,7 @@ WRITES = (
 
 async def one_of_everything(world: World, ref: OrderRef) -> None:
     assert await world.names() == [world.project_of(ref)]
-    assert len(await world.leases()) == 1
+    assert len(await world.name_claims()) == 1
     live = await world.live(ref)
     assert live["metadata"]["finalizers"] == [KIND.finalizer]
     assert live["status"]["projectID"] == world.keystone.id_of("Project", ref.name)

@@ -27,6 +27,7 @@ async def test_order_becomes_ready_without_a_repeated_or_refused_write(world: Wo
             f"create projects {world.plane_ns}", f"create leases {world.plane_ns}", f"delete projects {world.plane_ns}",
             f"patch projects {world.plane_ns}", f"update keystoneprojects {world.order_ns}", "patch keystoneprojects",
             f"patch projects {world.plane_ns}",  # records the id
+            f"create leases {world.plane_ns}",  # claims the child prefix
         ]
     )  # fmt: skip
     assert [one for one in asked if one.code >= 400 and one.verb != "get"] == []

@@ -97,7 +97,7 @@ async def test_claim_that_has_outlasted_its_schema_opens_no_foreign_schema(real_
         generator = (GENERATORS, f"{order.prefix}-credentials")
         await ground.patch(*generator, {"metadata": {"finalizers": ["example.com/hold"]}})
         await order.delete()
-        await until(order.claims, lambda claims: not claims)
+        await until(order.claims, lambda claims: all("-prefix-" in one["metadata"]["name"] for one in claims))
         await real_stack.delete("management", CERTIFICATES, ground.namespace, CLIENT)
         await real_stack.delete("management", "secrets", ground.namespace, CLIENT)
         await order.resync()
@@ -200,7 +200,7 @@ async def test_a_failed_revocation_keeps_the_role_and_the_children(real_stack: S
         deletes = {one for one in asked if one.startswith("delete")}
         assert deletes == {order.check[-1]}, "the role stays while its leases are there"
         assert await ground.role(order.role) is not None
-        assert len(await order.children()) == 5
+        assert len(await order.children()) == 6
         assert await order.secret() is not None
 
         await asyncio.to_thread(ground.bao.write_data, name, data=ground.tenant.connection(password))

@@ -43,7 +43,7 @@ async def test_explain_shows_an_orders_children_and_reconciliations(scene: Scene
     assert "AllReady" in said.out
     assert "ready" in said.line(scene.ready.child, "Project  ")
     assert (await scene.ready.status())["projectID"] in said.out
-    assert scene.ready.workflow_id in said.line("Lease", "held by")
+    assert scene.ready.workflow_id in said.line("Lease", "c5c3-claim-", "held by")
     assert "workflow start" in said.out
     found = (await scene.run("explain", "KeystoneProject", place_of(scene.ready), "-o", "json")).json
     (run_,) = await scene.ready.open_runs()

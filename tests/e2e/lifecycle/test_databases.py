@@ -123,7 +123,7 @@ async def test_an_order_on_a_target_cluster_is_delivered_there(real_stack: Stage
     assert (live["status"]["host"], live["status"]["port"]) == ("127.0.0.1", int(port))
     assert await order.logs_in(data)
     assert order.role != twin.role
-    assert len(await order.children()) == 5
+    assert len(await order.children()) == 6
     home = await kube.get(real_stack.stack, "management", "secrets", order.namespace, f"{order.name}-credentials")
     assert home is not None, "the order of the same name at home has its own"
     assert home["metadata"]["ownerReferences"][0]["uid"] != live["metadata"]["uid"]

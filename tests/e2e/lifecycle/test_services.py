@@ -102,7 +102,7 @@ async def _has_its_children(service: Service, live: Object) -> None:
         "Secret/password-v1", "Secret/source", "PushSecret/backup", f"ExternalSecret/{service.name}-credentials",
         *roles,
     }  # fmt: skip
-    assert len([name for name in objects if name.startswith("Lease/")]) == 3, "one claim each: service, user, project"
+    assert len([name for name in objects if name.startswith("Lease/")]) == 4, "prefix, service, user and project"
     owner = {
         "apiVersion": "c5c3.io/v1alpha1", "kind": "KeystoneService", "name": service.name,
         "uid": live["metadata"]["uid"], "controller": True, "blockOwnerDeletion": False,

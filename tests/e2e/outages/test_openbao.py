@@ -60,7 +60,7 @@ async def new_order_and_deletion_wait_for_openbao(real_stack: Stage, ground: Est
     message = condition(held, "Ready")["message"]
     assert message.startswith(f'removing OpenBao database role "{before.role}"')
     assert removed_in(real_stack, since, before.name) == []
-    assert len(await before.children()) == 5
+    assert len(await before.children()) == 6
 
     yield UNSEALED
     await after.is_ready(120)

@@ -19,6 +19,7 @@ from tests.support.stories.sharing import Sharing
 from tests.support.stories.snapshots import begun_test
 from tests.support.stories.story import Story, ready
 from tests.support.stories.tenants import Tenants
+from tests.support.stories.twins import TWINS
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import World
 
@@ -32,6 +33,7 @@ KINDS: dict[type[Story], int] = {
     Vhosts: 40,
     Entries: 20,
     EditedPlane: 8,
+    **dict.fromkeys(TWINS, 3),
 }
 """The number of random stories in CI. `make prove` and `make explore` play ten times as many."""
 KNOWN: dict[str, tuple[type[Story], str, str]] = {

@@ -148,7 +148,8 @@
         ProjectCollision:
           meaning: >-
             The project name is unavailable: Keystone has a project with this name that the order did not create,
-            another order has claimed the name, or the ControlPlane reserves it.
+            another order has claimed the name, or the ControlPlane reserves it. This reason is also reported if an
+            order in another namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different `spec.projectName`. To use the existing project instead,
@@ -219,7 +220,8 @@
         ServiceAccountCollision:
           meaning: >-
             The user name is unavailable: Keystone has a user with this name that the order did not create, another
-            order has claimed the name, or the ControlPlane reserves it.
+            order has claimed the name, or the ControlPlane reserves it. This reason is also reported if an order in
+            another namespace already uses the same generated object names.
           who: tenant
           help: Delete the order, and recreate it with a different `spec.userName`.
           in_message: true
@@ -344,7 +346,9 @@
             duplicate grants the role again.
           in_message: true
         RoleAssignmentCollision:
-          meaning: The group already has the role on the existing project, but the role was not granted by an order.
+          meaning: >-
+            The group already has the role on the existing project, but the role was not granted by an order. This
+            reason is also reported if an order in another namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, which leaves the role in place. To have the order manage the role instead, ask an
@@ -405,6 +409,11 @@
             that role.
           who: tenant
           help: Delete the KeystoneRoleAssignment named in the message.
+          in_message: true
+        CredentialCollision:
+          meaning: An order in another namespace already uses the object names that are generated for this order.
+          who: tenant
+          help: Delete the order, and recreate it with a different `metadata.name`.
           in_message: true
         KeystoneNotPublished: &keystone-not-published
           meaning: >-
@@ -535,7 +544,8 @@
         ServiceCollision:
           meaning: >-
             The catalog has a service with this type and name that the order did not create, or an endpoint that
-            conflicts with a requested endpoint.
+            conflicts with a requested endpoint. This reason is also reported if an order in another namespace already
+            uses the same generated object names.
           who: tenant
           help: >-
             To adopt the existing service, set `spec.catalog.adopt` to true; deleting the order then deletes the
@@ -577,7 +587,9 @@
           meaning: >-
             True: the order has no `spec.account`.
         ServiceAccountCollision:
-          meaning: The user name or project name is already in use in Keystone, or the ControlPlane reserves it.
+          meaning: >-
+            The user name or project name is already in use in Keystone, or the ControlPlane reserves it. This reason is
+            also reported if an order in another namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with different names. To adopt an existing user instead, set
@@ -673,7 +685,8 @@
           meaning: >-
             The schema already exists or its name is reserved for another owner, so this order cannot use it. The
             worker's log shows the owner. The name of a dropped schema stays reserved if a MariaDB server has not
-            confirmed the deletion.
+            confirmed the deletion. This reason is also reported if an order in another namespace already uses the same
+            generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different `spec.databaseName`. If the schema is yours, send the
@@ -740,7 +753,8 @@
         ServiceCollision:
           meaning: >-
             The service name or type is already in use or reserved, or the service has an endpoint with the same
-            interface and URL that the order did not create.
+            interface and URL that the order did not create. This reason is also reported if an order in another
+            namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different `spec.serviceName` or `spec.serviceType`. For an endpoint

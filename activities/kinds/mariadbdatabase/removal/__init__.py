@@ -5,6 +5,8 @@
 3. `data.remove_schema` drops or retains the schema, after `replicas` has checked each server.
 4. `children.delete_leftovers` deletes what remains.
 
+If another order has the same child prefix, only `stop_fetching` and `data.leave_schema` run.
+
 Only the first stage blocks the others, because access has to be revoked before anything is deleted. The later stages do
 not wait for each other, so a controller that is down delays only its own children.
 

@@ -88,7 +88,7 @@ async def test_exactly_one_of_two_orders_gets_the_name_whichever_write_is_delaye
     assert reasons_[winner] == reasons.WAITING
     assert reasons_[loser] == reasons.COLLISION
     assert winner == (quick if at == 0 else slow)
-    (lease,) = await world.leases()
+    (lease,) = await world.name_claims()
     assert lease["spec"]["holderIdentity"] == winner.workflow_id
     assert "c5c3-claim-" in lease["metadata"]["name"]
 
@@ -125,12 +125,12 @@ async def test_loser_of_a_claim_waits_idle_and_gets_the_name_once_the_winner_is_
     await world.delete(winner)
     await world.torn_down(winner)  # before K-ORC could create its project
     await world.removed(winner)
-    assert await world.leases() == []
+    assert await world.name_claims() == []
     assert (await world.steps.check(await world.inputs(loser))).due
     await world.korc.projects.let_go(world.project_of(winner))
     await world.reconcile(loser)
     assert await made_by(world, winner, loser) == [loser]
-    (lease,) = await world.leases()
+    (lease,) = await world.name_claims()
     assert lease["spec"]["holderIdentity"] == loser.workflow_id
 
 
@@ -178,7 +178,7 @@ async def test_order_reuses_its_claim_after_a_crash_before_the_project_was_creat
     meddled.before = die
     with pytest.raises(Killed):
         await run(Runner(Clusters(meddled, REGISTRATIONS)).provision_project, await world.inputs(ref))
-    assert len(await world.leases()) == 1
+    assert len(await world.name_claims()) == 1
     async with world.korc.playing():
         await world.reconcile_until(ref, reasons.PROVISIONED)
-    assert len(await world.leases()) == 1
+    assert len(await world.name_claims()) == 1

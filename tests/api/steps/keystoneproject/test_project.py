@@ -85,7 +85,7 @@ async def test_nothing_is_created_while_the_probe_is_pending(world: World) -> No
         found = await verdict(world, ref)
         assert found.reason == reasons.PROBING, found
         assert await world.names() == [world.probe_of(ref)]
-        assert await world.leases() == []
+        assert await world.name_claims() == []
     assert "bad filter" in found.message
 
 
@@ -114,7 +114,7 @@ async def test_probe_project_and_claim_are_created_with_the_expected_fields(worl
         assert "ownerReferences" not in child["metadata"]
     applied = [each for each in project["metadata"]["managedFields"] if each["operation"] == "Apply"]
     assert [each["manager"] for each in applied] == ["cobaltcore-operator"]
-    (lease,) = await world.leases()
+    (lease,) = await world.name_claims()
     assert lease["spec"]["holderIdentity"] == ref.workflow_id
     assert lease["metadata"]["labels"] == {**ownership_labels(ref), "c5c3.io/claims": "project"}
 
@@ -208,7 +208,7 @@ async def test_an_existing_project_is_a_collision_and_nothing_is_written_over_it
     assert "reporting" in found.message
     assert "Default" in found.message
     assert await world.names() == [world.probe_of(ref)]
-    assert await world.leases() == []
+    assert await world.name_claims() == []
     assert writes(await audit.asked(world.plane_ns)) == []
 
 
@@ -417,7 +417,7 @@ async def test_probe_with_an_edited_filter_is_deleted_and_recreated(world: World
     new = await world.korc.projects.there(world.probe_of(ref))
     assert new["metadata"]["uid"] != old["metadata"]["uid"]
     assert new["spec"]["import"]["filter"]["name"] == "reporting"
-    assert await world.leases() == []
+    assert await world.name_claims() == []
 
 
 # -- the latch -------------------------------------------------------------------------------------------------------

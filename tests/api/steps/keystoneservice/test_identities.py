@@ -43,7 +43,7 @@ async def uid(registered: Registered, ref: OrderRef, suffix: str) -> str:
 
 
 async def claims(registered: Registered, ref: OrderRef) -> int:
-    found = (await registered.admin.list(LEASE, registered.world.plane_ns))["items"]
+    found = await registered.world.name_claims()
     return sum(each["spec"]["holderIdentity"] == ref.workflow_id for each in found)
 
 

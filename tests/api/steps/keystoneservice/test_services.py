@@ -178,7 +178,7 @@ async def test_removing_the_catalog_or_account_from_the_spec_frees_its_names_for
     await registered.edit(first, **{block: None})
     async with registered.playing():
         await registered.reconcile_until_ready(first)
-        assert {each["metadata"]["labels"]["c5c3.io/claims"] for each in await registered.leases()} == kept
+        assert {each["metadata"]["labels"]["c5c3.io/claims"] for each in await registered.world.name_claims()} == kept
         spec: dict[str, Any] = {"catalog": None, "account": None}
         spec[block] = {"catalog": {**CATALOG, "serviceName": "images"}, "account": {**ACCOUNT, "userName": "images"}}[
             block
@@ -396,7 +396,7 @@ async def test_worker_killed_at_any_write_loses_and_duplicates_nothing(
             expected = expected or names
             assert names == expected, f"killed {moment} write {at}"
             assert not [each for each in names if "probe" in each]
-            assert len(await registered.leases()) == 3
+            assert len(await registered.world.name_claims()) == 3
             password = await registered.secret(registered.world.plane_ns, delivery.password_name(ref, 1))
             consumer = await registered.secret(ref.namespace, "images-credentials")
             assert password is not None

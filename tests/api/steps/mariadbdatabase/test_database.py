@@ -177,7 +177,15 @@ async def test_first_reconciliation_writes_each_object_once_and_the_second_write
     assert ordering.openbao.calls[:6] == first, "the schema is claimed before the role is written"
     assert ordering.openbao.roles.keys() == {role}
     done = [one.split(" ")[1] for one in writes(await audit.asked(world.plane_ns))]
-    assert done == ["leases", "serviceaccounts", "certificates", "databases", "vaultdynamicsecrets", "externalsecrets"]
+    assert done == [
+        "leases",
+        "leases",
+        "serviceaccounts",
+        "certificates",
+        "databases",
+        "vaultdynamicsecrets",
+        "externalsecrets",
+    ]
     data = await ordering.delivered(ref)
     assert data["host"] == f"mariadb.{world.plane_ns}.svc"
     assert data["username"].startswith("v-order")
@@ -255,7 +263,7 @@ async def test_lost_openbao_response_does_not_turn_our_new_schema_into_a_collisi
 async def test_ownership_of_the_schema_is_not_checked_for_an_order_that_predates_claims(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready(deletionPolicy="Delete")
-    (claim,) = await ordering.world.leases()
+    (claim,) = await ordering.world.name_claims()
     unkeyed: dict[str, Any] = {"metadata": {"labels": {manifests.SCHEMA_KEY: None}}}
     await ordering.admin.patch(LEASE, ordering.world.plane_ns, claim["metadata"]["name"], unkeyed)
     ordering.mariadb.schemas["reports"] = Schema(SOMEBODY, "")

@@ -26,7 +26,7 @@ from tests.support.runner import Runner
 from workflows.api.controlplane import PAUSED, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, Kind
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import STEP_DEADLINE, ObservedOrder, StepInput
+from workflows.reconcile.payloads import STEP_DEADLINE, ObservedOrder, PrefixState, StepInput
 
 SLOW = 0.3
 
@@ -50,7 +50,8 @@ class SlowClusters:
 
 def inputs(kind: str) -> StepInput:
     ref = OrderRef(kind=kind, cluster="" if kind == "KeystoneService" else "edge", namespace="team-a", name="o")
-    order = ObservedOrder(uid="u", generation=1, plane_key="openstack/cp", spec={"account": {"userName": "u"}})
+    spec = {"account": {"userName": "u"}}
+    order = ObservedOrder(uid="u", generation=1, plane_key="openstack/cp", prefix=PrefixState.OWN, spec=spec)
     return StepInput(ref=ref, order=order, plane=PLANE)
 
 

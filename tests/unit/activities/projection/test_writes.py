@@ -523,9 +523,10 @@ def test_foreign_object_with_the_name_of_a_probe_is_not_hidden_from_the_step() -
 @clock.virtual
 async def test_poll_runs_no_removal_stage_once_the_plane_is_gone() -> None:
     ctx, stage, run = context(over=None), removal.RELEASE_CLAIMS, AsyncMock()
-    await removal._run_each_stage_once(replace(ctx, guard=None), [stage], {stage: run})
+    registry = SimpleNamespace(stages=lambda _kind: [stage], stages_after_collision=lambda _kind: [])
+    await removal._run_each_stage_once(replace(ctx, guard=None), registry, {stage: run})
     run.assert_not_awaited()
-    await removal._run_each_stage_once(ctx, [stage], {stage: run})
+    await removal._run_each_stage_once(ctx, registry, {stage: run})
     run.assert_awaited_once()
 
 

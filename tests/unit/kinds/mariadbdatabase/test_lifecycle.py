@@ -202,7 +202,7 @@ async def test_loss_of_the_schema_is_recorded_although_the_role_is_lost_too() ->
         story.engine.roles.clear()
         await story.somebody_drops()
         await story.is_resynced()
-        (lease,) = await story.world.leases()
+        (lease,) = await story.world.name_claims()
         assert SCHEMA_LOST in lease["metadata"].get("annotations", {})
 
 

@@ -85,7 +85,9 @@ def test_child_for_another_schema_is_an_earlier_orders_only_if_this_order_is_new
     other, new = with_spec(SCHEMA, name="other"), WANTED.model_copy(update={"new": True})
     assert provision.check_server_and_name(new, seen(SERVER, other))
     assert not provision.check_server_and_name(WANTED, seen(SERVER, other))
-    assert not provision.check_server_and_name(new, seen(SERVER, foreign(other)))
+    for order in (new, WANTED):
+        rejected = provision.check_server_and_name(order, seen(SERVER, foreign(other)))
+        assert "refusing to adopt pre-existing Database" in rejected.verdict.message
 
 
 def test_name_that_is_too_long_for_a_grant_is_rejected() -> None:

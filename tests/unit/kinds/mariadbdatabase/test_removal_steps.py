@@ -116,7 +116,9 @@ async def test_claim_and_record_of_unrevoked_users_are_written_only_under_the_gu
     await writes_only_under_guard(
         ctx, lambda ctx: schema.release_or_retain_claims(ctx, ctx.guard, "claim", SchemaDisposition.KEPT)
     )
-    await writes_only_under_guard(ctx, lambda ctx: schema.add_key(ctx, ctx.guard, "claim"))
+    unclaimed = SimpleNamespace(is_unclaimed=True, claim_name="unkeyed")
+    await writes_only_under_guard(ctx, lambda ctx: schema.claim_schema_of_database(ctx, ctx.guard, unclaimed))
+    await writes_only_under_guard(ctx, lambda ctx: schema.add_key(ctx, ctx.guard, "unkeyed"))
     await writes_only_under_guard(ctx, lambda ctx: unrevoked.start_wait(ctx, ctx.guard, None))
     record = await unrevoked.read(ctx)
     await writes_only_under_guard(ctx, lambda ctx: unrevoked.end_wait(ctx, ctx.guard, record))

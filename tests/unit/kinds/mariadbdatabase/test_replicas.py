@@ -137,7 +137,7 @@ async def test_name_is_released_if_the_server_returns_while_mariadb_operator_hol
 async def test_schema_without_a_claim_is_claimed_before_mariadb_operator_drops_it(story):
     replica = await with_replica(story)
     await connected(story)
-    (claim,) = await story.world.leases()
+    (claim,) = await story.world.name_claims()
     await story.admin.delete(LEASE, story.plane, claim["metadata"]["name"], claim["metadata"]["uid"])
     replica.up = story.ordering.operator.healthy = False
     await story.delete("one")

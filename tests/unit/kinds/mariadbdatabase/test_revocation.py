@@ -125,7 +125,7 @@ async def test_order_that_is_restored_with_its_status_neither_opens_nor_closes_i
 async def test_definer_is_dropped_after_mariadb_operator_has_dropped_a_schema_without_a_key(story):
     user = await connected(story)
     story.mariadb.schemas[SCHEMA].definers.add(user)
-    (claim,) = await story.world.leases()
+    (claim,) = await story.world.name_claims()
     unkeyed = {"metadata": {"labels": {manifests.SCHEMA_KEY: None}}}
     await story.admin.patch(LEASE, story.plane, claim["metadata"]["name"], unkeyed)
     await story.delete("one")
@@ -147,7 +147,7 @@ async def test_connection_limit_reaches_the_role_of_an_existing_order_and_rotate
 @in_memory(Databases)
 async def test_connection_of_the_order_that_has_claimed_the_schema_since_is_not_closed(story):
     await connected(story, "two")
-    (claim,) = (await story.admin.list(LEASE, story.plane))["items"]
+    (claim,) = await story.world.name_claims()
     taken = {"spec": {"holderIdentity": "MariaDBDatabase:team-b/successor"}}
     await story.admin.patch(LEASE, story.plane, claim["metadata"]["name"], taken)
     (own,) = story.mariadb.connections
@@ -187,7 +187,7 @@ async def test_deletion_without_the_plane_locks_a_user_without_a_lease(story):
 @in_memory(Databases)
 async def test_user_of_the_order_that_has_claimed_the_schema_since_is_not_locked(story, with_plane):
     await connected(story, "two")
-    (claim,) = await story.world.leases()
+    (claim,) = await story.world.name_claims()
     taken = {"spec": {"holderIdentity": "MariaDBDatabase:team-b/successor"}}
     await story.admin.patch(LEASE, story.plane, claim["metadata"]["name"], taken)
     story.mariadb.users["v-order-successor"] = (SCHEMA, "successor")

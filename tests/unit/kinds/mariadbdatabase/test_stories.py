@@ -296,7 +296,7 @@ def test_deletion_without_a_certificate_logs_the_users_and_keeps_the_claim_of_an
     async def play() -> None:
         story = await served("one")
         (user,) = story.mariadb.users
-        (claim,) = (await story.admin.list(LEASE, story.plane))["items"]
+        (claim,) = await story.world.name_claims()
         name = claim["metadata"]["name"]
         await story.admin.patch(LEASE, story.plane, name, {"metadata": {"labels": {SCHEMA_KEY: None}}})
         for kind in (CERTIFICATE, SECRET):
@@ -417,7 +417,7 @@ async def test_deletion_of_an_order_that_never_had_users_locks_no_user(story):
 @in_memory(Databases)
 async def test_name_stays_claimed_if_the_drop_fails(story, has_plane):
     await place(story)
-    (claim,) = await story.world.leases()
+    (claim,) = await story.world.name_claims()
     story.mariadb.schemas[SCHEMA].held = True
     if not has_plane:
         await story.world.delete_plane()
@@ -430,7 +430,7 @@ async def test_name_stays_claimed_if_the_drop_fails(story, has_plane):
 @in_memory(Databases)
 async def test_name_of_an_unkeyed_schema_stays_claimed_until_its_database_is_gone(story):
     await place(story)
-    (claim,) = await story.world.leases()
+    (claim,) = await story.world.name_claims()
     where = (LEASE, story.plane, claim["metadata"]["name"])
     await story.admin.patch(*where, {"metadata": {"labels": {SCHEMA_KEY: None}}})
     await story.replica_stops()
@@ -591,7 +591,7 @@ async def test_schema_that_was_dropped_with_its_database_is_created_again_with_t
     await story.child_is_deleted("one")
     await story.ordering.operator.turn()
     await story.world.reconcile(story.ref("one"))
-    (claim,) = await story.world.leases()
+    (claim,) = await story.world.name_claims()
     assert story.mariadb.schemas[SCHEMA].comment == key
     assert SCHEMA_LOST in claim["metadata"]["annotations"]
 
@@ -600,7 +600,7 @@ async def test_schema_that_was_dropped_with_its_database_is_created_again_with_t
 async def test_locked_definers_are_dropped_after_an_unkeyed_schema(story):
     await story.programs_start()
     await place(story)
-    (claim,) = await story.world.leases()
+    (claim,) = await story.world.name_claims()
     await story.admin.patch(LEASE, story.plane, claim["metadata"]["name"], {"metadata": {"labels": {SCHEMA_KEY: None}}})
     await story.delete("one")
     await story.turns(4)

@@ -1,0 +1,113 @@
+"""Decides which order owns a child prefix, and claims the prefix for an order.
+
+A prefix such as `app-1a2b3c4d-database-` has only 32 bits of hash, so two orders can have the same one, and a tenant
+can arrange that. Names in OpenBao and RabbitMQ are derived from the prefix too, and have no labels that show their
+owner. So only one order at a time may use a prefix in a ControlPlane's namespace.
+
+The prefix belongs to the order that has the first of its kind's `Identity.fixed_children`. If none exists, it belongs
+to the order that has created its Lease, which the write guard does before an order's first write. The children take
+precedence because an order from an earlier release has no Lease, and a Lease can be outdated after a rollback.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from activities.clients.errors import NotServed
+from activities.clients.kube.cluster import Cluster
+from activities.projection import claims
+from workflows.api.kinds import LEASE, Kind
+from workflows.api.meta import Meta
+from workflows.declaration.kind import OrderKind
+from workflows.reconcile.concurrency import run_concurrently
+from workflows.reconcile.naming import CLAIMS, PREFIX, prefix_claim_name
+from workflows.reconcile.payloads import PrefixState, StepInput
+
+
+@dataclass(frozen=True)
+class PrefixOwner:
+    """The owner of a child prefix, from the point of view of one order.
+
+    is_own   the order owns the prefix
+    rival    the other order that owns it, for the log. A status must not name it, because it may be another tenant's
+    claimed  the prefix has a Lease
+    """
+
+    is_own: bool = False
+    rival: str = ""
+    claimed: bool = False
+
+    @property
+    def is_free(self) -> bool:
+        return not (self.is_own or self.rival)
+
+
+class ChildPrefix:
+    """The child prefix of one order, in its ControlPlane's namespace."""
+
+    def __init__(self, management: Cluster, kind: OrderKind, inputs: StepInput) -> None:
+        self._management = management
+        self._kind = kind
+        self._ref = inputs.ref
+        self._namespace = inputs.order.plane_namespace
+        self._marks = kind.marks(inputs.ref, inputs.order.uid)
+        self._was_free = inputs.order.prefix is PrefixState.FREE
+        self._lease_name = prefix_claim_name(self._marks.prefix)
+
+    async def read_owner(self) -> PrefixOwner:
+        """Finds the owner from the children and the Lease. An order of a kind without fixed children always owns it."""
+        fixed = self._kind.identity.fixed_children
+        if not fixed:
+            return PrefixOwner(is_own=True, claimed=True)
+        *children, lease = await run_concurrently(
+            *(self._read(resource, self._marks.prefix + suffix) for resource, suffix in fixed),
+            self._read(LEASE, self._lease_name),
+        )
+        for child in filter(None, children):
+            if self._marks.own(child):
+                return PrefixOwner(is_own=True, claimed=lease is not None)
+            if rival := self._rival_of(child):
+                return PrefixOwner(rival=rival, claimed=lease is not None)
+        return self._owner_of(lease)
+
+    async def read_owner_again(self) -> PrefixOwner:
+        """Like `read_owner`, for a step. If the admission found the prefix free, any new owner has a Lease."""
+        if not self._was_free:
+            return await self.read_owner()
+        return self._owner_of(await self._read(LEASE, self._lease_name))
+
+    async def claim(self) -> PrefixOwner:
+        """Creates the Lease, or finds that another order was faster. The caller checks the write guard."""
+        labels = {**self._marks.labels, CLAIMS: PREFIX}
+        holder = await claims.claim(self._management, self._namespace, self._lease_name, self._ref.workflow_id, labels)
+        if holder is None:
+            return PrefixOwner()
+        if holder == self._ref.workflow_id:
+            return PrefixOwner(is_own=True, claimed=True)
+        return PrefixOwner(rival=holder, claimed=True)
+
+    async def release(self) -> None:
+        """Deletes the Lease if it is the order's. The caller checks the write guard."""
+        await claims.drop(self._management, self._namespace, {**self._marks.labels, CLAIMS: PREFIX})
+
+    def _owner_of(self, lease: Meta | None) -> PrefixOwner:
+        if lease is None:
+            return PrefixOwner()
+        if self._marks.own(lease):
+            return PrefixOwner(is_own=True, claimed=True)
+        return PrefixOwner(rival=self._rival_of(lease) or f"the creator of Lease {lease.name}", claimed=True)
+
+    def _rival_of(self, child: Meta) -> str:
+        """Returns the order with the same prefix that this child belongs to. The steps report other foreign objects."""
+        labelled = self._kind.labelled_order(child.labels)
+        if labelled is None or self._kind.marks(labelled, "").prefix != self._marks.prefix:
+            return ""
+        return labelled.workflow_id
+
+    async def _read(self, resource: Kind, name: str) -> Meta | None:
+        # List by name, because the worker lacks the `get` permission for some kinds.
+        try:
+            listed = await self._management.list(resource, self._namespace, name=name, metadata_only=True)
+        except NotServed:
+            return None
+        return next((Meta.model_validate(item["metadata"]) for item in listed["items"]), None)
