@@ -9,21 +9,24 @@ from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 
 from activities.clients.errors import Conflict
-from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.cluster import Cluster, Object
 from workflows.api.kinds import LEASE
 from workflows.reconcile.decision import Write
 from workflows.reconcile.naming import EXACT
 from workflows.reconcile.times import micro_time
 
 
-async def claim(cluster: Cluster, namespace: str, name: str, holder: str, labels: Mapping[str, str]) -> str | None:
-    """Tries to claim the name and returns its holder. None means that the Lease has just vanished: try again."""
-    body = {
+def manifest(namespace: str, name: str, holder: str, labels: Mapping[str, str]) -> Object:
+    return {
         "metadata": {"name": name, "namespace": namespace, "labels": dict(labels)},
         "spec": {"holderIdentity": holder, "acquireTime": micro_time(datetime.now(UTC))},
     }
+
+
+async def claim(cluster: Cluster, namespace: str, name: str, holder: str, labels: Mapping[str, str]) -> str | None:
+    """Tries to claim the name and returns its holder. None means that the Lease has just vanished: try again."""
     try:
-        await cluster.create(LEASE, body)
+        await cluster.create(LEASE, manifest(namespace, name, holder, labels))
     except Conflict:
         return await holder_of(cluster, namespace, name)
     return holder

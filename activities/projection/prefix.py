@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from activities.clients.errors import NotServed
+from activities.clients.errors import Conflict, NotServed
 from activities.clients.kube.cluster import Cluster
 from activities.projection import claims
 from workflows.api.kinds import LEASE, Kind
@@ -28,14 +28,14 @@ from workflows.reconcile.payloads import PrefixState, StepInput
 class PrefixOwner:
     """The owner of a child prefix, from the point of view of one order.
 
-    is_own   the order owns the prefix
-    rival    the other order that owns it, for the log. A status must not name it, because it may be another tenant's
-    claimed  the prefix has a Lease
+    is_own     the order owns the prefix
+    rival      the other order that owns it, for the log. A status must not name it, because it may be another tenant's
+    claim_uid  the uid of the prefix's Lease, if that is the order's
     """
 
     is_own: bool = False
     rival: str = ""
-    claimed: bool = False
+    claim_uid: str = ""
 
     @property
     def is_free(self) -> bool:
@@ -58,17 +58,18 @@ class ChildPrefix:
         """Finds the owner from the children and the Lease. An order of a kind without fixed children always owns it."""
         fixed = self._kind.identity.fixed_children
         if not fixed:
-            return PrefixOwner(is_own=True, claimed=True)
+            return PrefixOwner(is_own=True)
         *children, lease = await run_concurrently(
             *(self._read(resource, self._marks.prefix + suffix) for resource, suffix in fixed),
             self._read(LEASE, self._lease_name),
         )
+        by_claim = self._owner_of(lease)
         for child in filter(None, children):
             if self._marks.own(child):
-                return PrefixOwner(is_own=True, claimed=lease is not None)
+                return PrefixOwner(is_own=True, claim_uid=by_claim.claim_uid)
             if rival := self._rival_of(child):
-                return PrefixOwner(rival=rival, claimed=lease is not None)
-        return self._owner_of(lease)
+                return PrefixOwner(rival=rival, claim_uid=by_claim.claim_uid)
+        return by_claim
 
     async def read_owner_again(self) -> PrefixOwner:
         """Like `read_owner`, for a step. If the admission found the prefix free, any new owner has a Lease."""
@@ -77,25 +78,30 @@ class ChildPrefix:
         return self._owner_of(await self._read(LEASE, self._lease_name))
 
     async def claim(self) -> PrefixOwner:
-        """Creates the Lease, or finds that another order was faster. The caller checks the write guard."""
+        """Creates the Lease, and returns its owner, which may be a faster order. The caller checks the write guard."""
         labels = {**self._marks.labels, CLAIMS: PREFIX}
-        holder = await claims.claim(self._management, self._namespace, self._lease_name, self._ref.workflow_id, labels)
-        if holder is None:
-            return PrefixOwner()
-        if holder == self._ref.workflow_id:
-            return PrefixOwner(is_own=True, claimed=True)
-        return PrefixOwner(rival=holder, claimed=True)
+        body = claims.manifest(self._namespace, self._lease_name, self._ref.workflow_id, labels)
+        try:
+            created = await self._management.create(LEASE, body)
+        except Conflict:
+            return self._owner_of(await self._read(LEASE, self._lease_name))
+        return PrefixOwner(is_own=True, claim_uid=created["metadata"]["uid"])
 
-    async def release(self) -> None:
-        """Deletes the Lease if it is the order's. The caller checks the write guard."""
-        await claims.drop(self._management, self._namespace, {**self._marks.labels, CLAIMS: PREFIX})
+    async def release(self, owner: PrefixOwner) -> None:
+        """Deletes the order's Lease, if it has one.
+
+        This needs no write guard, because it is bound to the Lease's uid. A check of the deadline at this point would
+        make a slow teardown start over forever.
+        """
+        if owner.claim_uid:
+            await self._management.delete(LEASE, self._namespace, self._lease_name, owner.claim_uid)
 
     def _owner_of(self, lease: Meta | None) -> PrefixOwner:
         if lease is None:
             return PrefixOwner()
         if self._marks.own(lease):
-            return PrefixOwner(is_own=True, claimed=True)
-        return PrefixOwner(rival=self._rival_of(lease) or f"the creator of Lease {lease.name}", claimed=True)
+            return PrefixOwner(is_own=True, claim_uid=lease.uid)
+        return PrefixOwner(rival=self._rival_of(lease) or f"the creator of Lease {lease.name}")
 
     def _rival_of(self, child: Meta) -> str:
         """Returns the order with the same prefix that this child belongs to. The steps report other foreign objects."""

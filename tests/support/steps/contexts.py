@@ -24,7 +24,7 @@ def context(kind: Kind = KEYSTONE_PROJECT, **order: Any) -> StepContext:
     """Its write guard permits every write. `inputs` describes the arguments."""
     server = FakeApiServer()
     given = inputs(**order).model_copy(update={"ref": ORDER.model_copy(update={"kind": kind.kind})})
-    guard = SimpleNamespace(check=AsyncMock(), left=15.0, extends_deadline=False)
+    guard = SimpleNamespace(check=AsyncMock(), prepare=AsyncMock(), left=15.0, extends_deadline=False)
     return StepContext(REGISTRY[kind.kind], given, Clusters(server, "clusters"), server, None, None, guard)
 
 

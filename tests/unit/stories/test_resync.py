@@ -422,6 +422,8 @@ async def test_resync_recreates_the_lost_leases_of_a_service_for_confirmed_names
 
     await story.with_service()
     labels = {"c5c3.io/keystoneservice-name": story.service.name}
+    # The claim on the prefix is not recreated, because the existing children take precedence over it.
+    await story.admin.delete_all(LEASE, story.plane, {**labels, "c5c3.io/claims": "prefix"}, ())
     before = await leases()
     assert len(before) == 3
     await story.admin.delete_all(LEASE, story.plane, labels, ())

@@ -167,6 +167,21 @@ def test_order_that_was_admitted_at_the_same_time_stops_before_its_first_write(t
 
 
 @pytest.mark.parametrize("kind", OBSTACLES)
+def test_step_that_finds_the_children_of_a_faster_order_does_not_report_them_as_foreign(kind):
+    async def test(story):
+        faster, slower = await rivals(story)
+        await story.order(faster)
+        await story.order(slower, **OBSTACLES[kind])
+        inputs = await story.world.inputs(slower)
+        await turns(story, faster)
+        with pytest.raises(ApplicationError) as stopped:
+            await retried(story.world.steps.activities[REGISTRY[slower.kind].steps[0].name], inputs)
+        assert stopped.value.type == MOVED
+
+    play(kind, test)
+
+
+@pytest.mark.parametrize("kind", OBSTACLES)
 def test_one_of_two_concurrent_orders_wins(kind):
     async def test(story):
         refs = await rivals(story)

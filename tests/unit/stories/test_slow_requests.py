@@ -111,7 +111,7 @@ async def test_database_on_five_servers_is_revoked_once_and_every_server_confirm
         await reconcile_until(story, ref, ready)
         replica.connect((await story.ordering.delivered(ref))["username"])
         assert MAY_STAY_OPEN not in (await rotate_until_revoked(story, ref)).caveat
-        assert (replica.connections, len(await story.world.leases())) == ([], 1)
+        assert (replica.connections, len(await story.world.name_claims())) == ([], 1)
         assert story.engine.calls.count("revoke") <= 2  # the request that crosses the deadline is repeated
         await delete(story, ref)
     await story.nothing_is_left()

@@ -293,6 +293,11 @@
           who: tenant
           help: Create a KeystoneRoleAssignment for this user and project, or remove `spec.secret.projectRef`.
           in_message: true
+        ServiceAccountCollision: &prefix-taken
+          meaning: An order in another namespace already uses the object names that are generated for this order.
+          who: tenant
+          help: Delete the order, and recreate it with a different `metadata.name`.
+          in_message: true
 
 - kinds: [KeystoneRoleAssignment]
   tables:
@@ -410,11 +415,7 @@
           who: tenant
           help: Delete the KeystoneRoleAssignment named in the message.
           in_message: true
-        CredentialCollision:
-          meaning: An order in another namespace already uses the object names that are generated for this order.
-          who: tenant
-          help: Delete the order, and recreate it with a different `metadata.name`.
-          in_message: true
+        CredentialCollision: *prefix-taken
         KeystoneNotPublished: &keystone-not-published
           meaning: >-
             The order and Keystone are on different clusters, and the ControlPlane has no public Keystone endpoint.
@@ -449,6 +450,7 @@
           who: platform
           help: >-
             Look up the reason of the `CredentialReady` condition. The Secret is written once that condition is True.
+        CredentialCollision: *prefix-taken
 
 # References of KeystoneRoleAssignment and KeystoneApplicationCredential
 - kinds: [KeystoneRoleAssignment, KeystoneApplicationCredential]
@@ -735,6 +737,7 @@
         WaitingForCABundle: *waiting-for-cabundle
         DeliveryRefused: *delivery-refused
         DeliveryError: *error
+        DatabaseCollision: *prefix-taken
 
 - kinds: [KeystoneCatalogEntry]
   tables:
@@ -879,6 +882,7 @@
         BackupNotSynced: *backup-not-synced
         DeliveryRefused: *delivery-refused
         DeliveryError: *error
+        VhostCollision: *prefix-taken
 
 - kinds: [CredentialRotation]
   tables:

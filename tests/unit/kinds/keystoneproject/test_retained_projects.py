@@ -136,7 +136,7 @@ async def test_retained_project_stays_when_somebody_deletes_its_child(story):
     await story.turns(8, 1)
     assert ready(await story.find("one"))
     assert (await story.find("one"))["status"]["projectID"] == id_
-    assert not (await story.admin.list(LEASE, story.plane))["items"]
+    assert not await story.world.name_claims()
 
 
 @pytest.mark.parametrize("enabled", [True, False])

@@ -426,7 +426,7 @@ async def test_deleting_a_refused_order_with_the_same_hash_leaves_the_other_orde
     for ref in (owner, refused):
         await story.order(ref, deletionPolicy=policy)
         await story.turns(7, 1)
-    assert "refusing to adopt" in (await reported(story, refused))[1]
+    assert (await reported(story, refused))[0] == "VhostCollision"
     (user,) = story.broker.users
     story.broker.connected.add(user)
     await story.delete_order(refused)
