@@ -61,6 +61,14 @@ async def test_assign_edits_the_first_entry_of_a_namespace_and_keeps_unknown_pla
     assert (await live(world))["metadata"]["resourceVersion"] == after["metadata"]["resourceVersion"]
 
 
+async def test_doctor_warns_about_admin_in_a_manifest_until_its_remedy_is_run(world: World) -> None:
+    await world.plane(namespaceAssignments=[{"namespace": "pr-*", "allowedRoles": ["member", "Admin"]}])
+    (warning,) = [check for check in await examined(world) if "whole cloud" in check.text]
+    assert (await cli(world, warning.remedy.partition("run: c5c3-orders ")[2])).code == 0
+    assert (await live(world))["spec"]["namespaceAssignments"] == [{"namespace": "pr-*", "allowedRoles": ["member"]}]
+    assert not [check for check in await examined(world) if "whole cloud" in check.text]
+
+
 async def test_unassign_removes_every_duplicate_and_names_the_consents_that_remain(world: World) -> None:
     entries = [{"namespace": "books", "allowedRoles": ["a", "b"]}, ON_TARGET, {"namespace": "books"}]
     await world.plane(namespaceAssignments=entries, korc={"serviceRegistrations": {"allowedNamespaces": ["books"]}})

@@ -10,8 +10,8 @@ from keystoneauth1.session import Session
 
 from worker.cli.arguments import Assignment
 from worker.cli.errors import CommandError, print_stderr
+from worker.cli.privileged_roles import is_privileged
 
-_PRIVILEGED = ("admin", "service")
 _OVERRIDE = "Use --any-role to allow it anyway"
 
 
@@ -25,7 +25,7 @@ def role_names_in(assignments: Iterable[Assignment]) -> list[str]:
 
 def refuse_privileged(roles: Iterable[str]) -> None:
     for role in roles:
-        if role.lower() in _PRIVILEGED:
+        if is_privileged(role):
             raise CommandError(
                 f"the role {role!r} would give the namespace permissions in the whole cloud. {_OVERRIDE}", 2
             )
@@ -57,7 +57,7 @@ def _describe_missing_roles(session: Session, auth_url: str, roles: Sequence[str
         return ""
     if not unknown:
         return ""
-    harmless = sorted(role for role in known if role.lower() not in _PRIVILEGED)
+    harmless = sorted(role for role in known if not is_privileged(role))
     near = difflib.get_close_matches(unknown[0].lower(), harmless, 1)
     hint = f"Did you mean {near[0]!r}?" if near else f"Its roles include {', '.join(harmless[:10])}."
     return f"Keystone has no role {' or '.join(map(repr, unknown))}. {hint}"

@@ -1,0 +1,12 @@
+"""The Keystone roles whose permissions reach beyond the project on which they are granted."""
+
+from __future__ import annotations
+
+from workflows.reconcile.naming import keystone_name_key
+
+_PRIVILEGED = ("admin", "service")
+
+
+def is_privileged(role: str) -> bool:
+    """True for every spelling that Keystone resolves to such a role."""
+    return keystone_name_key(role) in _PRIVILEGED
