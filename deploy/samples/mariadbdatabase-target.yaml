@@ -10,4 +10,4 @@ spec:
   controlPlaneRef:
     name: cp
     namespace: openstack
-  deletionPolicy: Delete
+  deletionPolicy: Retain

@@ -1,6 +1,5 @@
 # A schema named "reports" on the MariaDB of the ControlPlane cp. Its credential is written to the Secret
-# reports-db-credentials and rotated daily. Deleting the order revokes the credential and drops the schema. If you omit
-# deletionPolicy, the schema is kept.
+# reports-db-credentials and rotated daily. Deleting the order revokes the credential.
 apiVersion: c5c3.io/v1alpha1
 kind: MariaDBDatabase
 metadata:
@@ -11,4 +10,5 @@ spec:
     name: cp
     namespace: openstack
   databaseName: reports
-  deletionPolicy: Delete
+  # Retain keeps the schema when the order is deleted. Use Delete to drop it with all of its data.
+  deletionPolicy: Retain

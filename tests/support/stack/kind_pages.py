@@ -50,7 +50,13 @@ _CREATE_OBJECTS = """with_login mariadb invoices -e '
   CREATE TRIGGER fee BEFORE INSERT ON items FOR EACH ROW SET NEW.cents = NEW.cents + 5;
   INSERT INTO items VALUES (100)'"""
 _FOLLOW_UPS = {
-    "apply -f database.yaml": [("c5c3-orders credentials mdbdb/invoices-db -n team-a database", "invoices")],
+    "apply -f database.yaml": [
+        ("c5c3-orders credentials mdbdb/invoices-db -n team-a database", "invoices"),
+        (
+            """kubectl patch -f database.yaml --type=merge -p '{"spec":{"deletionPolicy":"Delete"}}'""",
+            "mariadbdatabase.c5c3.io/invoices-db patched",
+        ),
+    ],
     "with_login()": [(_CREATE_OBJECTS, "")],
     "s/DEFINER=": [("with_login mariadb invoices -NBe 'INSERT INTO items VALUES (200); SELECT * FROM total'", "310")],
     "apply -f project.yaml": [
