@@ -33,6 +33,7 @@ EDITS = f"""
 echo {shlex.quote(READMES_ORDER.text)} | kubectl apply -f -
 kubectl -n team-ext patch ksappcred shop-app --type=merge -p '{{"spec": {{"secret": {{"cloudName": "other"}}}}}}'
 c5c3-orders wait -n team-ext
+kubectl -n team-a annotate c5c3 --all c5c3.io/deletion-protection=true
 c5c3-orders pause kssvc/reports -n team-b
 c5c3-orders pause controlplane/cp-ext -n openstack-ext
 c5c3-orders revoke team-a --yes

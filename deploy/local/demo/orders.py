@@ -16,6 +16,7 @@ from deploy.local.api import ApiError
 from deploy.local.part import PartError, Stack
 from deploy.local.parts.operator import TARGET
 from worker.cli.listing.table import Table
+from workflows.api.protection import DELETION_PROTECTION
 from workflows.reconcile.naming import child_prefix, order_from_labels
 from workflows.reconcile.order import OrderRef
 
@@ -94,8 +95,10 @@ class Sample:
 
     async def delete(self, here: Stack) -> None:
         """Deletes the order with everything that it has made, so that the sample can be placed again."""
+        change: dict[str, Any] = {"metadata": {"annotations": {DELETION_PROTECTION: None}}}
         if "deletionPolicy" in self.body["spec"]:
-            await self._request(here, "PATCH", {"spec": {"deletionPolicy": "Delete"}}, "application/merge-patch+json")
+            change["spec"] = {"deletionPolicy": "Delete"}
+        await self._request(here, "PATCH", change, "application/merge-patch+json")
         await self._request(here, "DELETE", None, "application/json")
 
     async def _request(self, here: Stack, method: str, body: Any, content_type: str) -> None:

@@ -177,6 +177,12 @@ def test_hook_warning_covers_every_kind_that_has_a_teardown_and_never_denies() -
     assert binding["spec"]["validationActions"] == ["Warn"]
 
 
+def test_deletion_protection_covers_every_kind_that_has_a_teardown() -> None:
+    policy, _ = load(DEPLOY / "crds" / "deletion-protection-policy.yaml")
+    (rule,) = policy["spec"]["matchConstraints"]["resourceRules"]
+    assert set(rule["resources"]) == {kind.resource.plural for kind in REGISTRY if kind.removal}
+
+
 def test_no_policy_rejects_updates_in_a_force_deleted_namespace() -> None:
     """An API server ignores a missing namespace only if it first reads the namespace for a selector."""
     for file in DEPLOY.glob("crds/*-policy.yaml"):

@@ -1,0 +1,1 @@
+../../../crds/deletion-protection-policy.yaml
