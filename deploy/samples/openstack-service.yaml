@@ -3,6 +3,8 @@
 # --env to print the container's env and volumes.
 #   c5c3-orders new service placement -n team-b --type placement --url https://placement.example.com \
 #     --plane openstack-ext/cp-ext --database --vhost --infrastructure-plane openstack/cp
+
+---
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneService
 metadata:

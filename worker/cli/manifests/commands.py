@@ -137,6 +137,11 @@ _PLANE_AND_NAMESPACE = (
     ),
     Option(["--with-namespace"], is_flag=True, help="Print the Namespace too."),
 )
+_PROTECT = Option(
+    ["--protect"],
+    is_flag=True,
+    help="Protect the orders from deletion, with the annotation c5c3.io/deletion-protection.",
+)
 
 
 @click.command(
@@ -184,6 +189,7 @@ def new() -> None:
     params=[
         Argument(["name"], type=arguments.object_name),
         *_PLANE_AND_NAMESPACE,
+        _PROTECT,
         Option(["--project"], type=_keystone_name, metavar="NAME", help="The project name in Keystone. Default: NAME."),
         Option(["--description"], metavar="TEXT", help="The description of a new project."),
         Option(
@@ -269,6 +275,7 @@ def _team(
         ),
         Option(["--url"], type=_endpoint_url, required=True, multiple=True, metavar="URL", help="The public endpoint."),
         *_PLANE_AND_NAMESPACE,
+        _PROTECT,
         Option(
             ["--credential-type"],
             type=click.Choice(["ApplicationCredential", "Password"], case_sensitive=False),
@@ -323,7 +330,13 @@ def _team(
     ],
 )
 def _service(
-    env: bool, as_deployment: bool, with_namespace: bool, kubeconfig: Path | None, context: str | None, **given: Any
+    env: bool,
+    as_deployment: bool,
+    with_namespace: bool,
+    protect: bool,
+    kubeconfig: Path | None,
+    context: str | None,
+    **given: Any,
 ) -> None:
     """Print the orders or the Deployment for an OpenStack service.
 
@@ -358,11 +371,12 @@ def _service(
     for warning in pod.warnings(described):
         print_stderr(f"warning: {warning}")
     if env:
-        text = printing.as_yaml([pod.spec(described)])
+        text = printing.as_fragment(pod.spec(described))
     elif as_deployment:
         text = printing.as_yaml(_deployment(described, **server))
     else:
-        text = printing.orders_yaml(service.orders(described), kubeconfig, context, with_namespace=with_namespace)
+        orders = service.orders(described)
+        text = printing.orders_yaml(orders, kubeconfig, context, with_namespace=with_namespace, protect=protect)
     click.echo(text, nl=False)
 
 

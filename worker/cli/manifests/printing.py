@@ -17,6 +17,7 @@ from worker.cli import kubeconfig as kubeconfigs
 from worker.cli.errors import print_stderr
 from workflows.api import kinds
 from workflows.api.kinds import Kind
+from workflows.api.protection import DELETION_PROTECTION
 
 _CLUSTER_SECONDS = 10
 
@@ -26,7 +27,17 @@ class Unreachable(Exception):
 
 
 def as_yaml(objects: Sequence[Object]) -> str:
-    return yaml.dump_all(objects, Dumper=_KubectlDumper, sort_keys=False)
+    """Returns manifests that can be appended to a file.
+
+    Without a separator, kubectl would silently merge the first manifest into the file's last one. The separator follows
+    an empty line, because the file may lack a final newline.
+    """
+    return "\n" + "".join(f"---\n{as_fragment(each)}" for each in objects)
+
+
+def as_fragment(fields: Object) -> str:
+    """Returns YAML without a separator, to be pasted into a manifest."""
+    return yaml.dump(fields, Dumper=_KubectlDumper, sort_keys=False)
 
 
 def namespace_object(name: str) -> Object:
@@ -43,10 +54,19 @@ def order(kind: Kind, namespace: str, name: str, plane: tuple[str, str], spec: O
     }
 
 
-def orders_yaml(orders: Sequence[Object], kubeconfig: Path | None, context: str | None, *, with_namespace: bool) -> str:
+def orders_yaml(
+    orders: Sequence[Object], kubeconfig: Path | None, context: str | None, *, with_namespace: bool, protect: bool
+) -> str:
     """Returns the YAML of one namespace's orders. Warns if that namespace is neither printed nor in the cluster."""
     namespace = orders[0]["metadata"]["namespace"]
+    if protect:
+        orders = [_protected(each) for each in orders]
     if with_namespace:
+        if protect:
+            print_stderr(
+                f"warning: deleting namespace {namespace} also deletes protected orders. Keep the Namespace in a"
+                " separate file, so that no tool deletes it together with them"
+            )
         return as_yaml([namespace_object(namespace), *orders])
     with suppress(Unreachable):
         if read(kinds.NAMESPACE, None, namespace, kubeconfig, context) is None:
@@ -54,6 +74,12 @@ def orders_yaml(orders: Sequence[Object], kubeconfig: Path | None, context: str 
                 f"warning: the cluster has no namespace {namespace}. Add --with-namespace, or select another with -n"
             )
     return as_yaml(orders)
+
+
+def _protected(manifest: Object) -> Object:
+    meta = manifest["metadata"]
+    annotations = {**meta.get("annotations", {}), DELETION_PROTECTION: "true"}
+    return {**manifest, "metadata": {**meta, "annotations": annotations}}
 
 
 def read(kind: Kind, namespace: str | None, name: str, kubeconfig: Path | None, context: str | None) -> Object | None:

@@ -27,12 +27,13 @@ def manifests(
     roles: Sequence[str],
     groups: Sequence[GroupName],
     with_namespace: bool,
+    protect: bool,
     kubeconfig: Path | None,
     context: str | None,
 ) -> str:
     """Returns the YAML. Raises CommandError."""
     orders = orders_of(name, namespace, plane, project, roles, groups)
-    return printing.orders_yaml(orders, kubeconfig, context, with_namespace=with_namespace)
+    return printing.orders_yaml(orders, kubeconfig, context, with_namespace=with_namespace, protect=protect)
 
 
 def orders_of(

@@ -16,6 +16,7 @@ from tests.support.pages import commands_under
 from worker.cli.__main__ import main
 from worker.cli.manifests import printing
 from worker.cli.manifests.service_types import settings_for
+from workflows.api.protection import DELETION_PROTECTION
 
 TEAM = "new team books --plane my-cloud/mine"
 WITHOUT_URL = "new service glance --type image --plane my-cloud/mine"
@@ -135,6 +136,52 @@ def test_team_on_an_existing_project_keeps_keystones_names_and_gives_groups_the_
 )
 def test_missing_or_wrong_option_is_named(words, option):
     assert option in CliRunner().invoke(main, words).stderr
+
+
+@pytest.mark.parametrize("words", [f"{TEAM} --group ops", f"{HEAT} --credential-type password --database --vhost"])
+def test_protect_adds_the_annotation_to_every_order_and_changes_nothing_else(words):
+    protected, warnings = printed(f"{words} --protect")
+    assert warnings == ""
+    for order in protected.values():
+        annotations = order["metadata"].pop("annotations")
+        assert annotations.pop(DELETION_PROTECTION) == "true"
+        if annotations:
+            order["metadata"]["annotations"] = annotations
+    assert protected == printed(words)[0]
+
+
+def test_protect_warns_that_a_printed_namespace_is_not_protected():
+    objects, warnings = printed(f"{TEAM} --protect --with-namespace")
+    assert objects["Namespace/books"]["metadata"] == {"name": "books"}
+    assert "deleting namespace books also deletes protected orders" in warnings
+
+
+@pytest.mark.parametrize("option", ["--env", "--deployment --image glance:31"])
+def test_protect_is_accepted_but_has_no_effect_on_a_printed_workload(option):
+    assert output(f"{SERVICE} {option} --protect") == output(f"{SERVICE} {option}")
+
+
+def output(words):
+    result = CliRunner().invoke(main, words)
+    assert result.exit_code == 0, result.output
+    return result.stdout
+
+
+@pytest.mark.parametrize(
+    "words", [TEAM, f"{TEAM} --with-namespace", SERVICE, f"{SERVICE} --deployment --image glance:31", "install"]
+)
+@pytest.mark.parametrize("ending", ["\n", "", "\n# More orders\n", "\n# More orders"])
+def test_output_that_is_appended_to_a_file_loses_no_object(words, ending):
+    first, second = "# Orders\n" + output(TEAM.replace("books", "maps")).rstrip() + ending, output(words)
+
+    def load_all(text):
+        return list(yaml.load_all(text, yaml.CSafeLoader))
+
+    assert load_all(first + second) == load_all(first) + load_all(second)
+
+
+def test_env_fragment_has_no_separator_so_that_it_can_be_pasted_into_a_pod():
+    assert output(f"{SERVICE} --env").startswith("containers:\n")
 
 
 def printed_pod(words):
