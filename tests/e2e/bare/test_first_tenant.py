@@ -349,6 +349,7 @@ async def test_uninstall_without_helm_keeps_a_tenant_and_a_later_uninstall_delet
             await run.ready()
             await shell.follow(order)
             assert await stage.keystone.users(name="books-owner") == [user]
+            await shell.run("kubectl -n books annotate c5c3 --all c5c3.io/deletion-protection=true")
             await shell.run("\n".join(delete_everything))
         await shell.run(f"{REMOVE_CRDS}kubectl delete namespace books")
     assert await stage.keystone.users(name="books-owner") == []

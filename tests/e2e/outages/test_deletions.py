@@ -24,6 +24,7 @@ from tests.support.stack.services import Service, account, catalog
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP, condition, unique, until
 from tests.support.stack.tenants import Ordered, Tenant
+from workflows.api.protection import DELETION_PROTECTION
 from workflows.api.tenant_store import tenant_store
 
 pytestmark = pytest.mark.timeout(1500)
@@ -156,6 +157,8 @@ async def test_tenant_undoes_a_blocked_deletion_and_keeps_ids_and_credentials(
             # Argo CD deletes in the foreground.
             await tenant.run(f"kubectl -n books delete {blocked} --cascade=foreground --wait=false")
             await orders[kind].wait_for_message("Ready", "you can undo it")
+            for order in orders.values():
+                await order.protect()
             assert "Warning" not in await tenant.run(f"cd\n{steps}")
             assert await ids_of(orders) == before
             for order, values in own:
@@ -206,6 +209,9 @@ async def test_removed_finalizer_gives_a_warning_and_the_doctors_advice_revokes_
         output = await admin.run(f"kubectl delete -f ~/order.yaml --wait=false && {strip}")
     assert "Warning" in output
     assert "its credentials stay valid" in output
+    protected = database.body
+    protected["metadata"]["annotations"] = {DELETION_PROTECTION: "true"}
+    (tmp_path / "order.yaml").write_text(yaml.safe_dump(protected))
 
     finding = found(await run(real_stack.stack, "doctor", "-o", "json"), database.workflow_id, "has left behind")
     assert "the schema and its data" in finding["remedy"]

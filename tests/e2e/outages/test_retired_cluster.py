@@ -37,6 +37,8 @@ async def admin(real_stack, tmp_path):
 async def test_retiring_a_running_cluster_revokes_its_credentials(real_stack, admin, other_tenant, tmp_path):
     orders = tenant_orders(real_stack, unique("retired"), "team-a", "target")
     credentials = await credentials_when_ready(orders)
+    for order in orders:
+        await order.protect()
     target = Shell(real_stack, tmp_path, KUBECONFIG=str(kube.kubeconfig(real_stack.stack, "target")))
     async with working_throughout(other_tenant):
         await target.run(DELETE_ORDERS.replace("edge-1", '"$(kubectl config current-context)"'))

@@ -64,6 +64,7 @@ async def test_deleting_a_namespace_revokes_its_credentials_and_the_name_can_be_
             await Shell(real_stack, tmp_path, **login).run("kubectl apply -f -", manifests)
         for order in orders:
             await order.is_ready(120)
+            await order.protect()
         credentials = [(order, values) for order in orders if (values := await delivered_to(order))]
         assert len(await accepted(credentials)) == len(credentials)
         # An administrator can still remove the operator's access to a live namespace.

@@ -29,6 +29,8 @@ async def test_resources_and_secrets_outlive_the_uninstall_and_a_new_installatio
         orders = [order for order in every if kind_of(order) != "CredentialRotation"]
         async with installed(real_stack, helm, tmp_path) as product:
             credentials = await credentials_when_ready(orders)
+            for order in orders:
+                await order.protect()
             ids = await keystone_ids(real_stack)
             async with working_throughout(credentials):
                 for shell in shells:

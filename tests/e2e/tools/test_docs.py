@@ -40,7 +40,7 @@ FOR_TENANTS = {
     ROOT / "README.md",
     ROOT / "docs" / "concepts.md",
     *ORDER_KINDS,
-    *(HOW_TO / f"{name}.md" for name in ("rotate", "troubleshoot", "consumers")),
+    *(HOW_TO / f"{name}.md" for name in ("rotate", "troubleshoot", "consumers", "deletion-protection")),
 }
 FOR_SERVICES = {KINDS / "keystoneservice.md", KINDS / "credentialrotation.md"}
 """The pages whose reader also has the role `c5c3-orders-services-edit`."""

@@ -29,6 +29,7 @@ from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
 from deploy.local.parts import keystone, planes, temporal
 from tests.support import waiting
+from workflows.api.protection import DELETION_PROTECTION
 
 Object = dict[str, Any]
 Seen = TypeVar("Seen")
@@ -130,6 +131,10 @@ class Placed:
         found = await until(self.live, lambda live: condition(live, "Ready").get("status") == "True", seconds)
         assert found is not None
         return found
+
+    async def protect(self) -> None:
+        change = {"metadata": {"annotations": {DELETION_PROTECTION: "true"}}}
+        await kube.patch(self.stage.stack, self.cluster, self.resource, self.namespace, self.name, change)
 
     async def delete(self) -> None:
         await self.stage.delete(self.cluster, self.resource, self.namespace, self.name)
