@@ -11,6 +11,7 @@ import yaml
 
 from deploy.local import kube
 from tests import ROOT
+from tests.support import command_line
 from tests.support.deploy import recipes
 from tests.support.pages import commands_under
 from tests.support.stack.bystander import accepted, tenant_orders, working_throughout
@@ -142,7 +143,7 @@ async def test_protected_orders_survive_kubectl_and_helm_but_not_the_deletion_of
 
 
 @pytest.mark.parametrize("cluster", ["management", "target"])
-async def test_revoke_ends_the_access_of_protected_orders(release, admin, cluster):
+async def test_revoke_and_its_undo_work_on_protected_orders(release, admin, cluster):
     credentials = await release.credentials()
     assert len(await accepted(credentials)) == len(credentials)
     try:
@@ -153,6 +154,18 @@ async def test_revoke_ends_the_access_of_protected_orders(release, admin, cluste
         assert len(await accepted(credentials)) == len(credentials)
     finally:
         await admin.run("kubectl delete leases -A -l c5c3.io/lockout")
+
+
+@pytest.mark.parametrize("cluster", ["management"])
+async def test_failed_helm_uninstall_finishes_after_the_annotations_are_removed(real_stack, release, cluster):
+    credentials = await release.credentials()
+    doctor = await command_line.run(real_stack.stack, "doctor", "-o", "json")
+    assert command_line.found(doctor, "deletion protection is installed")["state"] == "ok"
+
+    uninstall = f"helm uninstall ledger -n {release.namespace}"
+    await release.run(f"! {uninstall}")
+    await release.run(f"kubectl annotate -f {ORDERS} {DELETION_PROTECTION}- && {uninstall}")
+    await check_removal(real_stack, release.orders, credentials)
 
 
 @pytest.mark.parametrize("cluster", ["management"])

@@ -49,7 +49,7 @@ async def _check_policy(management: Cluster) -> Check:
         return ok(AREA, "the admission policy for deletion protection is installed")
     text = f"orders with the annotation {DELETION_PROTECTION} can be deleted, because {missing[0]} {NAME} is missing"
     remedy = (
-        "upgrade the chart with crds.install=true, or run this in a checkout of c5c3-orders:"
+        "if the chart installs your CRDs, upgrade it. Otherwise, run this in a checkout of c5c3-orders:"
         " kubectl apply --server-side -f deploy/crds/deletion-protection-policy.yaml"
     )
     return warn(AREA, text, remedy)
