@@ -79,8 +79,10 @@ class BrokerReport:
 
     error      why the management API has not answered. If it is set, only `logins` means anything
     tags       the vhost's tags; None if the broker has no such vhost
+    foreign    the vhost belongs to another order with the same hash
     protected  an administrator has protected the vhost from deletion
-    permitted  the users that have a permission in this vhost and in no other, which makes them the order's own
+    permitted  the users that have a permission in this vhost and in no other, which makes them the order's own. In a
+               foreign vhost, only those that have a User object of the order
     narrowed   those of them whose permission is less than the declared one
     others     foreign users that have the name of a generation, as far as they were looked up
     connected  the replaced users that have a connection
@@ -89,6 +91,7 @@ class BrokerReport:
 
     error: str = ""
     tags: frozenset[str] | None = None
+    foreign: bool = False
     protected: bool = False
     permitted: frozenset[int] = frozenset()
     narrowed: frozenset[int] = frozenset()

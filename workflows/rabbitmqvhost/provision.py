@@ -112,7 +112,15 @@ def _check_broker(terms: UserTerms) -> Obstacle | None:
 def _check_vhost(terms: UserTerms, seen: Observed, *, retains: bool) -> Obstacle | None:
     topology = terms.topology
     broker = _check_broker(terms)
-    if seen.of(topology.vhost()) is None:
+    live = seen.of(topology.vhost())
+    # `decide_child` reports a Vhost object that is not the order's.
+    if terms.answers.foreign and (live is None or topology.children.marks.own(live.metadata)):
+        message = (
+            f"{terms.bus} already has a vhost {topology.vhost_name!r} that belongs to an order in another namespace or"
+            " cluster, so it is left unchanged. Use a different order name."
+        )
+        return Obstacle(reasons.COLLISION, message)
+    if live is None:
         # Check RabbitMQ for an existing vhost first, because the topology operator would take over any vhost with this
         # name.
         if broker is not None:
@@ -136,7 +144,7 @@ def _check_foreign_vhost(terms: UserTerms) -> Obstacle | None:
         return None
     name = terms.topology.vhost_name
     # Include the existing tags in the suggested command, because `--tags` replaces all of them.
-    tags = quote(",".join([*sorted(answers.tags), TAG]))
+    tags = quote(",".join([*sorted(answers.tags), *terms.topology.missing_tags(answers.tags)]))
     message = (
         f"{terms.bus} already has a vhost {name!r} that was not created by an order, so it is left unchanged. Use a"
         " different order name, or ask the RabbitMQ administrator to assign the vhost to this order: `rabbitmqctl"

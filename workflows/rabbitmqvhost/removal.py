@@ -4,6 +4,8 @@ The topology operator releases a child without deleting anything if the broker i
 So children are deleted only while the broker answers, and the broker's answers are the proof. A Permission outlasts its
 User, because a permission in this vhost is what identifies a user as the order's. Such a user without a child is a
 stray. It gets a User for a moment, whose deletion removes it.
+
+A retained vhost gets the owner tag first, so that only an order of the same cluster, namespace and name can reclaim it.
 """
 
 from __future__ import annotations
@@ -35,9 +37,8 @@ from workflows.reconcile.naming import order_from_labels
 from workflows.reconcile.observed import Observed, mention, reference_to
 
 
-def belongs_to_another_order(topology: Topology, seen: Observed) -> bool:
-    """True if another order with the same name and hash has the Vhost. Its users would be taken for strays."""
-    live = seen.of(topology.vhost())
+def belongs_to_another_order(topology: Topology, live: Child | None) -> bool:
+    """True if another order with the same name and hash has this Vhost. Its users would be taken for strays."""
     if live is None or topology.children.marks.own(live.metadata):
         return False
     return order_from_labels(RABBITMQ_VHOST.kind, live.metadata.labels) is not None
@@ -102,7 +103,9 @@ def decide_lost_vhost(topology: Topology, answers: BrokerReport, seen: Observed)
 
     Call it before the users are removed. Afterwards, the vhost looks like one that an earlier order has retained.
     """
-    if not answers.permitted or seen.of(topology.vhost()) is not None or BROKER_VHOST in seen.unserved:
+    if answers.foreign or not answers.permitted:
+        return None
+    if seen.of(topology.vhost()) is not None or BROKER_VHOST in seen.unserved:
         return None
     left = f"the Vhost object for vhost {topology.vhost_name!r} to be recreated"
     return RemovalDecision(writes=(write(WriteOperation.CREATE, topology.new_vhost({})),), left=(left,), linger=True)
@@ -130,20 +133,21 @@ def decide_vhost(
     # If the broker no longer exists, treat it as having no vhost.
     broker = answers or BrokerReport()
     in_broker = broker.tags is not None
-    # The tag proves that an order created this vhost.
-    tagged = TAG in (broker.tags or ())
+    tagged = not topology.missing_tags(broker.tags or ())
+
+    if broker.foreign:
+        return _leave_foreign_vhost(topology, live, seen)
 
     if live is None:
-        # The Vhost object was deleted manually, but the vhost is still in RabbitMQ. Recreate the object, because the
-        # topology operator deletes a vhost only when its object is deleted.
-        if drop and served and tagged:
-            return _recreate_to_delete(topology, seen)
+        # The Vhost object was deleted manually, but the vhost is still in RabbitMQ. Recreate the object, because only
+        # the topology operator deletes or tags a vhost. The common tag proves that an order created it.
+        is_own = served and TAG in (broker.tags or ())
+        if is_own and (drop or not tagged):
+            return _recreate(topology, seen, drop=drop)
         return RemovalDecision()
 
-    # Also tag a retained vhost that CobaltCore created, so that a later order can reuse it.
-    needs_tag = in_broker and not tagged
     # Write the deletion policy before deleting the Vhost, because the topology operator reads it at deletion.
-    change = _spec_to_drop(live) if drop else _spec_to_retain(live, needs_tag=needs_tag)
+    change = _spec_to_drop(live) if drop else _spec_to_retain(topology, live, needs_tags=in_broker and not tagged)
     if change:
         update = patch(reference_to(live), {"spec": change})
         return RemovalDecision(writes=(update,), left=("the vhost's deletion policy to be applied",))
@@ -165,16 +169,33 @@ def decide_vhost(
     return decide_removal((VHOSTS,), children.marks, children.plane, seen)
 
 
-def _recreate_to_delete(topology: Topology, seen: Observed) -> RemovalDecision:
-    """Creates the Vhost with the policy `delete`. The next decision deletes it, and the vhost with it."""
+def decide_tags(topology: Topology, seen: Observed) -> RemovalDecision:
+    """Adds the missing tags to the Vhost without the broker's answers, and lingers until they are declared."""
+    live = topology.children.own(BROKER_VHOST, "vhost", seen)
+    if live is None or live.deleting:
+        return RemovalDecision()
+    if change := _spec_to_retain(topology, live, needs_tags=True):
+        return RemovalDecision(writes=(patch(reference_to(live), {"spec": change}),))
+    return RemovalDecision(linger=not state_of(live).ready)
+
+
+def _leave_foreign_vhost(topology: Topology, live: Child | None, seen: Observed) -> RemovalDecision:
+    """Removes the order's own Vhost object, if it has one, so that another order's vhost stays in the broker."""
+    if live is not None and _policy_of(live) != "retain":
+        update = patch(reference_to(live), {"spec": {"deletionPolicy": "retain"}})
+        return RemovalDecision(writes=(update,), left=("the vhost's deletion policy to be applied",))
+    return decide_removal((VHOSTS,), topology.children.marks, topology.children.plane, seen)
+
+
+def _recreate(topology: Topology, seen: Observed, *, drop: bool) -> RemovalDecision:
+    """Creates the Vhost with its tags and the order's policy. A later decision deletes it again."""
     name_is_taken = seen.of(topology.vhost()) is not None
     if name_is_taken or BROKER_VHOST in seen.unserved:
         # Leave the vhost in RabbitMQ: the Vhost cannot be recreated, because its name is taken or its CRD is missing.
         return RemovalDecision()
-    left = f"vhost {topology.vhost_name!r} to be removed from the broker"
-    return RemovalDecision(
-        writes=(write(WriteOperation.CREATE, topology.new_vhost({}, "delete")),), left=(left,), linger=True
-    )
+    left = f"vhost {topology.vhost_name!r} to be {'removed from' if drop else 'tagged in'} the broker"
+    vhost = topology.new_vhost({}, "delete" if drop else "retain")
+    return RemovalDecision(writes=(write(WriteOperation.CREATE, vhost),), left=(left,), linger=True)
 
 
 def _may_delete(live: Child, state: ChildState, *, drop: bool, tagged: bool) -> bool:
@@ -182,7 +203,7 @@ def _may_delete(live: Child, state: ChildState, *, drop: bool, tagged: bool) -> 
     if drop:
         # Wait for the topology operator's finalizer. Without it, the vhost would stay in RabbitMQ.
         return bool(live.metadata.finalizers)
-    # Wait until the tag has reached RabbitMQ. Otherwise, the next order with this name would report a collision.
+    # Wait until the tags have reached RabbitMQ, because they determine which order can reclaim the vhost.
     return tagged or state.ready
 
 
@@ -195,14 +216,16 @@ def _spec_to_drop(live: Child) -> dict[str, object]:
     return {"deletionPolicy": "delete"}
 
 
-def _spec_to_retain(live: Child, *, needs_tag: bool) -> dict[str, object]:
+def _spec_to_retain(topology: Topology, live: Child, *, needs_tags: bool) -> dict[str, object]:
     """Returns the fields to change so that the vhost stays in the broker, tagged for the next order of this name."""
     change: dict[str, object] = {}
     if _policy_of(live) != "retain":
         change["deletionPolicy"] = "retain"
     tags = live.spec.get("tags") or []
-    if needs_tag and TAG not in tags and not live.deleting:
-        change["tags"] = [*tags, TAG]
+    # A Vhost from CobaltCore has no tags, and one from an earlier release has no owner tag.
+    missing = topology.missing_tags(tags)
+    if needs_tags and missing and not live.deleting:
+        change["tags"] = [*tags, *missing]
     return change
 
 

@@ -2,12 +2,15 @@
 
 The operator overwrites whatever has a child's name in the broker. So the names contain the order's hash, and no field
 chooses them. Its webhooks refuse every write while it is down, so a child is written only if it differs.
+
+Two orders can have the same hash, so a name in the broker does not identify its owner. The vhost's owner tag does.
 """
 
 from __future__ import annotations
 
+import hashlib
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
@@ -40,6 +43,8 @@ STRAY = "stray-v"
 
 TAG = "c5c3-orders"
 """Tag of a vhost that an order has made. It stays with a retained vhost."""
+_OWNER_TAG = "c5c3-orders-owner-"
+"""The start of the tag that identifies a vhost's order. Vhosts from CobaltCore and up to 0.7.0 have no such tag."""
 
 RIGHTS = {"configure": ".*", "write": ".*", "read": ".*"}
 
@@ -86,10 +91,21 @@ class Topology:
 
     children: Manifests
     cluster: str
+    order: OrderRef
 
     @property
     def vhost_name(self) -> str:
         return self.children.marks.prefix.removesuffix("-vhost-")
+
+    @property
+    def owner_tag(self) -> str:
+        """Returns the tag with the full hash that the vhost's name abbreviates. A cluster's rename changes neither."""
+        identity = f"{self.order.labelled_cluster}/{self.order.namespace}/{self.order.name}"
+        return _OWNER_TAG + hashlib.sha256(identity.encode()).hexdigest()
+
+    def missing_tags(self, tags: Collection[str]) -> list[str]:
+        """Returns the tags of the order's vhost that are not among `tags`."""
+        return [tag for tag in (TAG, self.owner_tag) if tag not in tags]
 
     def user_name(self, number: int) -> str:
         return IssuedUser(self.vhost_name, number).name
@@ -107,7 +123,7 @@ class Topology:
 
         Its policy is `retain` until the order's teardown, so that deleting the Vhost by hand loses no messages.
         """
-        spec: dict[str, object] = {"deletionPolicy": policy, "tags": [TAG]}
+        spec: dict[str, object] = {"deletionPolicy": policy, "tags": [TAG, self.owner_tag]}
         if limits:
             spec["limits"] = dict(limits)
         return self.vhost(**spec)
@@ -132,6 +148,10 @@ class Topology:
             **self.children.child(kind, suffix),
             "spec": {**spec, "rabbitmqClusterReference": {"name": self.cluster}},
         }
+
+
+def owner_tags(tags: Collection[str]) -> set[str]:
+    return {tag for tag in tags if tag.startswith(_OWNER_TAG)}
 
 
 def cluster_of(child: Child) -> str:

@@ -9,17 +9,19 @@ from dataclasses import dataclass, field, replace
 from activities.clients import rabbitmq
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.other_planes import list_in_plane_namespaces
 from activities.delivery.backup import read_value, text_of
 from activities.kinds.rabbitmqvhost.certificate import Certificate, certificate_in
 from activities.step.context import StepContext
-from workflows.api.kinds import BROKER_USER, RABBITMQ_CLUSTER, SECRET
+from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
 from workflows.rabbitmqvhost import cluster, reasons
 from workflows.rabbitmqvhost.bus import BrokerReport, LoginResult, LoginState
 from workflows.rabbitmqvhost.cluster import MANAGEMENT_URL, BrokerCluster
 from workflows.rabbitmqvhost.delivery import CA
-from workflows.rabbitmqvhost.topology import PASSWORD, RIGHTS, USER, Topology
+from workflows.rabbitmqvhost.removal import belongs_to_another_order
+from workflows.rabbitmqvhost.topology import PASSWORD, RIGHTS, USER, Topology, owner_tags
 from workflows.reconcile.concurrency import run_concurrently
-from workflows.reconcile.observed import Observed, parse_child
+from workflows.reconcile.observed import ObjectKey, Observed, parse_child
 
 _MOST_SKIPPED = 20
 """How many generations may be skipped because foreign users have their names."""
@@ -69,7 +71,7 @@ class Broker:
         return ""
 
     async def ask(
-        self, topology: Topology, seen: Observed, wanted: Callable[[BrokerReport], int] | None = None
+        self, ctx: StepContext, topology: Topology, seen: Observed, wanted: Callable[[BrokerReport], int] | None = None
     ) -> BrokerReport:
         """Asks the management API about the vhost and its users. A failure is returned in `BrokerReport.error`.
 
@@ -77,7 +79,7 @@ class Broker:
         """
         try:
             async with self.api() as api:
-                answers = await _vhost_and_users(api, topology, seen)
+                answers = await _vhost_and_users(ctx.management, api, topology, seen)
                 if wanted is None:
                     return answers
                 return await _with_foreign_users(api, topology, seen, answers, wanted)
@@ -172,13 +174,17 @@ def _classify_rejection(refusal: rabbitmq.BrokerLoginRejected) -> LoginState:
     return LoginState.NO_PERMISSION
 
 
-async def _vhost_and_users(api: rabbitmq.ManagementClient, topology: Topology, seen: Observed) -> BrokerReport:
+async def _vhost_and_users(
+    management: Cluster, api: rabbitmq.ManagementClient, topology: Topology, seen: Observed
+) -> BrokerReport:
     vhost, permissions = await run_concurrently(
         api.get("vhosts", topology.vhost_name, columns="tags,metadata,protected_from_deletion"),
         api.get("vhosts", topology.vhost_name, "permissions", columns="user,configure,write,read"),
     )
     if vhost is None:
         return BrokerReport()
+    tags = frozenset(vhost.get("tags") or ())
+    foreign = await _is_another_orders_vhost(management, topology, tags, seen)
 
     by_generation = {topology.generation_of(permission["user"]): permission for permission in permissions or ()}
     # Ignore users whose names do not belong to this order. `generation_of` returns 0 for them.
@@ -190,8 +196,8 @@ async def _vhost_and_users(api: rabbitmq.ManagementClient, topology: Topology, s
     for number in by_generation:
         user = topology.user_name(number)
         # A broker user without a User object is either a leftover of this order or someone else's user of the same
-        # name. Only the latter has permissions in other vhosts.
-        if number not in with_child and await _uses_other_vhosts(api, user, topology.vhost_name):
+        # name. Only the latter has permissions in other vhosts, or in a vhost of another order.
+        if number not in with_child and (foreign or await _uses_other_vhosts(api, user, topology.vhost_name)):
             others.add(number)
             continue
         permitted.add(number)
@@ -202,13 +208,31 @@ async def _vhost_and_users(api: rabbitmq.ManagementClient, topology: Topology, s
 
     protected = vhost.get("protected_from_deletion") or (vhost.get("metadata") or {}).get("protected_from_deletion")
     return BrokerReport(
-        tags=frozenset(vhost.get("tags") or ()),
+        tags=tags,
+        foreign=foreign,
         protected=bool(protected),
         permitted=frozenset(permitted),
         narrowed=frozenset(number for number in permitted if not RIGHTS.items() <= by_generation[number].items()),
         others=frozenset(others),
         connected=frozenset(connected),
     )
+
+
+async def _is_another_orders_vhost(
+    management: Cluster, topology: Topology, tags: frozenset[str], seen: Observed
+) -> bool:
+    """True if the owner tag names another order. Without that tag, the Vhost objects of this name decide."""
+    if owners := owner_tags(tags):
+        return owners != {topology.owner_tag}
+    if topology.children.own(BROKER_VHOST, "vhost", seen) is not None:
+        return False
+    # Search the namespaces of all ControlPlanes, because several of them can use one broker.
+    key = ObjectKey.of(topology.vhost())
+    try:
+        found = await list_in_plane_namespaces(management, key.kind, key.namespace, name=key.name)
+    except NotServed:
+        return False
+    return any(belongs_to_another_order(topology, parse_child(BROKER_VHOST, raw)) for raw in found)
 
 
 async def _uses_other_vhosts(api: rabbitmq.ManagementClient, user: str, vhost: str) -> bool:

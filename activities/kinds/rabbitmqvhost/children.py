@@ -35,7 +35,7 @@ class _BrokerReportOutdated(Exception):
 
 async def projection_of(ctx: StepContext) -> Projection:
     """Returns a `Projection` that fills each new Secret with its user's name and a new password."""
-    return await ctx.projection(fill=partial(_fill_user_secret, Topology(_manifests(ctx), "")))
+    return await ctx.projection(fill=partial(_fill_user_secret, Topology(_manifests(ctx), "", ctx.inputs.ref)))
 
 
 async def read(ctx: StepContext, projection: Projection) -> Topology:
@@ -45,8 +45,8 @@ async def read(ctx: StepContext, projection: Projection) -> Topology:
     # An existing child cannot move to another broker, so its broker takes precedence over the ControlPlane's.
     for child in projection.seen.children.values():
         if child.kind in KINDS and ctx.marks.sweeps(child.kind, child.metadata):
-            return Topology(children, cluster_of(child))
-    return Topology(children, bus.cluster_name(ctx.inputs.plane))
+            return Topology(children, cluster_of(child), ctx.inputs.ref)
+    return Topology(children, bus.cluster_name(ctx.inputs.plane), ctx.inputs.ref)
 
 
 async def converge(

@@ -30,5 +30,5 @@ async def cut_off_users(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
         topology = await children.read(ctx, projection)
         await projection.drive(record_request)
     return progress_from_removal(
-        f"users of vhost {topology.vhost_name}", await delete_broker_users(ctx, drops_vhost=False)
+        f"users of vhost {topology.vhost_name}", await delete_broker_users(ctx, is_teardown=False)
     )

@@ -32,16 +32,18 @@ _TRACELESS_WAIT = timedelta(minutes=5)
 
 @implements(kind.REMOVE_USERS)
 async def remove_users(ctx: StepContext) -> RemovalDecision:
-    return await delete_broker_users(ctx, drops_vhost=_drops_vhost(ctx))
+    return await delete_broker_users(ctx, is_teardown=True)
 
 
-async def delete_broker_users(ctx: StepContext, *, drops_vhost: bool) -> RemovalDecision:
+async def delete_broker_users(ctx: StepContext, *, is_teardown: bool) -> RemovalDecision:
     """Removes all users of the order, and waits until all replicas of the broker are ready."""
 
     def decide(topology: Topology, answers: BrokerReport | None, seen: Observed) -> RemovalDecision:
         if answers is None:
             return decide_removal((PERMISSIONS, USERS), ctx.marks, ctx.inputs.plane, seen)
-        if drops_vhost and (recreating := removal.decide_lost_vhost(topology, answers, seen)):
+        # The teardown needs the Vhost object to delete the vhost, or to tag it.
+        needs_child = is_teardown and (_drops_vhost(ctx) or bool(topology.missing_tags(answers.tags or ())))
+        if needs_child and (recreating := removal.decide_lost_vhost(topology, answers, seen)):
             return recreating
         return removal.decide_users(topology, (), answers, seen)
 
@@ -53,12 +55,14 @@ async def remove_vhost(ctx: StepContext) -> RemovalDecision:
     drop = _drops_vhost(ctx)
     served = bool(ctx.inputs.order.status.get("vhost"))
     stays = ""
+    if ctx.plane_is_gone and not drop:
+        await _tag_unchecked(ctx)
 
     def decide(topology: Topology, answers: BrokerReport | None, seen: Observed) -> RemovalDecision:
         nonlocal stays
         removing = removal.decide_vhost(topology, answers, seen, drop=drop, served=served)
-        is_in_broker = answers is not None and answers.tags is not None
-        stays = topology.vhost_name if is_in_broker and not removing.left else ""
+        may_be_own = answers is not None and answers.tags is not None and not answers.foreign
+        stays = topology.vhost_name if may_be_own and not removing.left else ""
         return removing
 
     removing = await _remove(ctx, decide)
@@ -69,6 +73,13 @@ async def remove_vhost(ctx: StepContext) -> RemovalDecision:
         )
         _log.warning(text, stays, stays, extra=ctx.log)
     return removing
+
+
+async def _tag_unchecked(ctx: StepContext) -> None:
+    """Tags a vhost that is retained without its ControlPlane. It waits only briefly for the topology operator."""
+    async with await children.projection_of(ctx) as projection:
+        topology = await children.read(ctx, projection)
+        await projection.drive(partial(removal.decide_tags, topology))
 
 
 def _drops_vhost(ctx: StepContext) -> bool:
@@ -90,7 +101,7 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
         has_trace = bool(projection.seen.children or ctx.inputs.order.status.get("vhost"))
         if not projection.seen.children:
             await projection.get_missing(topology.vhost())
-            if removal.belongs_to_another_order(topology, projection.seen):
+            if removal.belongs_to_another_order(topology, projection.seen.of(topology.vhost())):
                 return RemovalDecision()
 
         def unanswered(cause: str, *, can_pass: bool = True) -> RemovalDecision:
@@ -116,13 +127,14 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
             removing = decide(topology, answers, seen)
             # The order can have open connections only if the vhost exists, and its tag, the children or the status show
             # that an order has used it.
-            had_users = TAG in (answers.tags or ()) or (has_trace and answers.tags is not None)
+            is_tagged = TAG in (answers.tags or ()) and not answers.foreign
+            had_users = is_tagged or (has_trace and answers.tags is not None)
             if needs_all_replicas and had_users and not removing.left:
                 return replace(removing, left=removal.describe_open_connections(rabbit.bus))
             return removing
 
         return await children.converge(
-            ctx, projection, lambda: rabbit.ask(topology, projection.seen), decide_if_answered
+            ctx, projection, lambda: rabbit.ask(ctx, topology, projection.seen), decide_if_answered
         )
 
 

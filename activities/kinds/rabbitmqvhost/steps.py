@@ -53,7 +53,7 @@ async def deliver_vhost(ctx: StepContext) -> Decision:
     ref = ctx.inputs.ref
     raw = await ctx.management.get(BROKER_VHOST, ctx.plane.namespace, ctx.children.name("vhost"))
     vhost = parse_child(BROKER_VHOST, raw) if raw else None
-    topology = Topology(ctx.children, cluster_of(vhost) if vhost else bus.cluster_name(ctx.plane))
+    topology = Topology(ctx.children, cluster_of(vhost) if vhost else bus.cluster_name(ctx.plane), ref)
     try:
         rabbit = await broker.find(ctx.management, ctx.plane.namespace, topology.cluster)
     except BrokerLookupError as error:
@@ -128,7 +128,7 @@ async def _provision(ctx: StepContext, projection: Projection, topology: Topolog
         return UserGenerations(replace(terms, answers=answers), status, projection.seen).recovered()
 
     async def ask() -> BrokerReport:
-        answers = await rabbit.ask(topology, projection.seen, lambda answers: users(answers).wanted)
+        answers = await rabbit.ask(ctx, topology, projection.seen, lambda answers: users(answers).wanted)
         wanted = users(answers).wanted
         await projection.get_missing(topology.secret(wanted), topology.user(wanted), topology.permission(wanted))
         # Test the credentials last, so that the test connections do not appear in the broker's list of connections.

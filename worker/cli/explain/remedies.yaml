@@ -817,11 +817,12 @@
           help: Install the RabbitMQ Messaging Topology Operator, 1.20 or newer.
           in_message: true
         VhostCollision:
-          meaning: The broker already has a vhost with this name that was not created by an order.
+          meaning: The broker already has a vhost with this name that belongs to another order, or was not created by an order.
           who: tenant
           help: >-
-            Delete the order, and recreate it with a different name. If the vhost is yours, send the message to the
-            RabbitMQ administrator. It includes the `rabbitmqctl` command that transfers the vhost to this order.
+            Delete the order, and recreate it with a different name. If the vhost is yours and no order created it, send
+            the message to the RabbitMQ administrator. It includes the `rabbitmqctl` command that transfers the vhost to
+            this order.
           in_message: true
         WaitingForVhost:
           meaning: The topology operator is creating the vhost.

@@ -79,7 +79,7 @@ class Cloud:
     def order(self, *generations, namespace="openstack", cluster="", stem=USER, revoked=0):
         """Creates the Vhost and these User objects of the order `team-a/jobs`, and returns the name of its vhost."""
         ref = OrderRef(kind="RabbitMQVhost", cluster=cluster, namespace="team-a", name="jobs")
-        topology = Topology(Manifests(marks(ref, "uid"), self.planes[namespace]), "bus")
+        topology = Topology(Manifests(marks(ref, "uid"), self.planes[namespace]), "bus", ref)
         for body in (topology.vhost(), *(topology.user(number, stem) for number in generations)):
             metadata = {**body["metadata"], "annotations": {REVOKED: str(revoked)}}
             self.put(body["kind"], namespace, metadata["name"], metadata, spec=body["spec"])

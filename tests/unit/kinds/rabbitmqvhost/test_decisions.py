@@ -4,6 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from tests.support.vhosts import tags_of
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, RABBITMQ_CLUSTER, SECRET
 from workflows.api.rotation import CredentialStatus, Schedule
@@ -36,7 +37,7 @@ def bus(annotations=None, *, host=SERVICE.host, port="5672", names=(), config=""
     return BrokerCluster(live, broker_address(live, host, port), names)
 
 
-MADE = topology.Topology(Manifests(topology.marks(ORDER, "uid"), plane()), "rabbitmq")
+MADE = topology.Topology(Manifests(topology.marks(ORDER, "uid"), plane()), "rabbitmq", ORDER)
 VHOST = "jobs-d9fb99aa"
 
 
@@ -195,3 +196,9 @@ def test_each_state_of_the_broker_users_gives_the_expected_wanted_generation(sit
 def test_next_rotation_is_one_interval_after_the_last_unless_the_interval_is_zero():
     assert users([2]).reported().next_rotation == NOW + timedelta(days=29)
     assert users([2], interval="0s").reported().next_rotation is None
+
+
+def test_renamed_cluster_keeps_the_owner_tag_of_its_vhost():
+    renamed = OrderRef.parse("RabbitMQVhost:team-a/jobs@edge-2").under("edge-1")
+    built = topology.Topology(Manifests(topology.marks(renamed, "uid"), plane()), "rabbitmq", renamed)
+    assert built.new_vhost({})["spec"]["tags"] == tags_of(FAR)

@@ -47,13 +47,14 @@ from workflows.rabbitmqvhost.users import UNUSED_SINCE, UserGenerations, UserTer
 from workflows.reconcile.decision import Decision, WriteOperation
 from workflows.reconcile.observed import Body, fingerprint, reference
 
-TOPOLOGY = Topology(CHILDREN, "rabbitmq")
+TOPOLOGY = Topology(CHILDREN, "rabbitmq", ORDER)
 VHOST = synced(TOPOLOGY.new_vhost({}))
 DROPPING = with_spec(VHOST, deletionPolicy="delete")
 USER = {number: synced(TOPOLOGY.user(number)) for number in (1, 2, 3)}
 PERMISSION = {number: synced(TOPOLOGY.permission(number)) for number in USER}
 PASSWORD = {number: secret(f"password-v{number}", {"password": "x"}) for number in USER}
-ANSWERS = BrokerReport(tags=frozenset({TAG}), logins=dict.fromkeys(USER, LoginResult(LoginState.OPEN)))
+TAGS = [TAG, TOPOLOGY.owner_tag]
+ANSWERS = BrokerReport(tags=frozenset(TAGS), logins=dict.fromkeys(USER, LoginResult(LoginState.OPEN)))
 UNTAGGED = BrokerReport(tags=frozenset())
 NONE = CredentialStatus()
 SECOND = CredentialStatus(generation=2, id=TOPOLOGY.user_name(2))
@@ -190,8 +191,9 @@ def test_lost_permission_is_granted_again_only_to_an_intact_older_user() -> None
 def test_another_orders_user_and_vhost_are_not_taken_for_the_orders_own() -> None:
     assert TOPOLOGY.generation_of(TOPOLOGY.user_name(2)) == 2
     assert TOPOLOGY.generation_of("other-0123abcd-v2") == 0
-    own = Topology(Manifests(topology.marks(ORDER.model_copy(update={"kind": "RabbitMQVhost"}), ""), PLANE), "rabbitmq")
-    assert not removal.belongs_to_another_order(own, seen(live(own.vhost())))
+    order = ORDER.model_copy(update={"kind": "RabbitMQVhost"})
+    own = Topology(Manifests(topology.marks(order, ""), PLANE), "rabbitmq", order)
+    assert not removal.belongs_to_another_order(own, live(own.vhost()))
 
 
 def test_stray_user_is_deleted_once_it_is_declared_and_before_its_secret() -> None:

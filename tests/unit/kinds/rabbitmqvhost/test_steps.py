@@ -155,7 +155,7 @@ async def test_users_of_an_untagged_vhost_are_gone_only_once_all_replicas_are_re
 ) -> None:
     for lacks_replica in (True, False):
         answer(monkeypatch, BrokerReport(tags=frozenset()), lacks_replica=lacks_replica)
-        removing = await delete_broker_users(context(RABBITMQ_VHOST, status={"vhost": "shop"}), drops_vhost=False)
+        removing = await delete_broker_users(context(RABBITMQ_VHOST, status={"vhost": "shop"}), is_teardown=False)
         assert bool(removing.left) is lacks_replica
 
 
@@ -165,7 +165,7 @@ async def test_remaining_broker_user_blocks_the_removal_although_all_replicas_ar
 ) -> None:
     answer(monkeypatch, BrokerReport(tags=frozenset(), permitted=frozenset({1})), lacks_replica=False)
     ctx = replace(context(RABBITMQ_VHOST, status={"vhost": "shop"}), guard=None)
-    assert (await delete_broker_users(ctx, drops_vhost=False)).left
+    assert (await delete_broker_users(ctx, is_teardown=False)).left
 
 
 @clock.virtual

@@ -19,6 +19,7 @@ from tests.support.stories.ready_vhost import reasons, served
 from tests.support.stories.story import RESTORES, ready
 from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
+from tests.support.vhosts import tags_of, vanish
 from tests.support.world import run
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
 from workflows.reconcile.order import OrderRef
@@ -262,7 +263,7 @@ async def test_order_from_cobaltcore_is_taken_over_without_a_write(story):
     await story.edit(story.one, deletionPolicy="Retain")
     await story.delete("one")
     await story.turns(8)
-    assert (await story.find("one"), story.broker.vhosts) == (None, {story.vhost(): ["c5c3-orders"]})
+    assert (await story.find("one"), story.broker.vhosts) == (None, {story.vhost(): tags_of(story.one)})
     await served(story)
     assert (await story.child("Vhost"))["spec"]["limits"] == {"queues": 100}
 
@@ -331,15 +332,6 @@ async def test_a_foreign_vhost_of_the_orders_name_is_neither_taken_over_nor_dele
     await story.delete("one")
     await story.turns(8)
     assert (await story.find("one"), story.broker.vhosts) == (None, {story.vhost(): []})
-
-
-async def vanish(story, *kinds):
-    """Removes these children and the order's status, and leaves the broker as it is."""
-    for kind in kinds:
-        meta = (await story.child(kind))["metadata"]
-        await story.admin.patch(KINDS[kind], story.plane, meta["name"], {"metadata": {"finalizers": None}})
-        await story.admin.delete(KINDS[kind], story.plane, meta["name"], meta["uid"])
-    await story.status_is_lost()
 
 
 @pytest.mark.row("Q19")

@@ -99,7 +99,8 @@ def backup_path(plane_namespace: str, cluster: str, namespace: str, name: str) -
 
 
 def broker_user(cluster: str, namespace: str, name: str, generation: str) -> str:
-    return Topology(children(ref(cluster, namespace, name, VHOST)), "bus").user_name(1 if generation == SAME else 2)
+    order = ref(cluster, namespace, name, VHOST)
+    return Topology(children(order), "bus", order).user_name(1 if generation == SAME else 2)
 
 
 def lockout_lease(plane_namespace: str, namespace: str, cluster: str) -> str:
