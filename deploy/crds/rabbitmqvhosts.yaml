@@ -144,6 +144,12 @@ spec:
                         duration(self.interval) < duration('1m') ||
                         duration(self.gracePeriod) < duration(self.interval)
                       message: rotation.gracePeriod must be shorter than rotation.interval; it is 24h by default, so for 24h or less set gracePeriod too
+                managementAccess:
+                  description: >-
+                    Lets the vhost's users log in to RabbitMQ's management UI and HTTP API, by giving them the tag
+                    management. Off by default. Changing it applies to the current and previous users, and does not
+                    rotate the credential.
+                  type: boolean
                 deletionPolicy:
                   description: >-
                     What happens to the vhost when the order is deleted. Retain keeps it with its queues and messages, and
@@ -262,6 +268,11 @@ spec:
                   description: The port in the delivered Secret.
                   type: integer
                   format: int32
+                managementURL:
+                  description: >-
+                    The URL at which the operator reaches RabbitMQ's management API. Set only with
+                    spec.managementAccess, and only for orders on the management cluster.
+                  type: string
                 passwordGeneration:
                   description: >-
                     The generation of the current RabbitMQ user. It starts at 1 and increases with each rotation.

@@ -5,6 +5,7 @@ The condition is about the live generation. It stays True while a successor is b
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from datetime import timedelta
 from shlex import quote
@@ -13,9 +14,9 @@ from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, users_to_status_
 from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import RemovalDecision
 from workflows.children.state import ChildState, Phase, foreign_or_deleting
-from workflows.rabbitmqvhost import reasons, removal, repair
+from workflows.rabbitmqvhost import management, reasons, removal, repair
 from workflows.rabbitmqvhost.repair import Obstacle
-from workflows.rabbitmqvhost.topology import KINDS, MADE_FOR, TAG, decide_child
+from workflows.rabbitmqvhost.topology import KINDS, TAG, decide_child
 from workflows.rabbitmqvhost.users import UserGenerations, UserTerms
 from workflows.reconcile.decision import Decision, Write, WriteOperation, write
 from workflows.reconcile.observed import Observed
@@ -71,25 +72,33 @@ def _decide_users(users: UserGenerations, vhost: Obstacle | None) -> Decision:
         removing = replace(removing, left=users.unclosed)
     # Repair older users only after the current user works.
     broken = repair.broken_older_users(users, kept) if live is None else []
+    access = management.check_access(users, kept)
 
-    writes = _next_writes(users, [vhost, successor, live], broken, removing)
+    writes = _next_writes(users, [vhost, successor, live], broken, removing, access)
     fields = {
         "vhost": terms.topology.vhost_name,
         **users_to_status_fields(users.reported()),
         CONNECTED_USERS: _connected_old_users(users) or None,
+        "managementURL": _management_url(terms),
     }
     if live is not None:
         return _not_ready(live, writes, fields)
     if successor is not None and successor.reason in (reasons.ERROR, reasons.FAILED):
         # The new user has failed permanently, so report that even though the current user still works.
         return _not_ready(successor, writes, fields)
+    if access:
+        return _not_ready(access[0], writes, fields)
     verdict = _ready_verdict(users, successor, removing, is_repairing=bool(broken))
     linger = removing.linger or _awaits_operator(successor)
     return Decision(verdict=verdict, writes=writes, fields=fields, linger=linger)
 
 
 def _next_writes(
-    users: UserGenerations, obstacles: list[Obstacle | None], broken: list[int], removing: RemovalDecision
+    users: UserGenerations,
+    obstacles: list[Obstacle | None],
+    broken: list[int],
+    removing: RemovalDecision,
+    access: list[Obstacle],
 ) -> tuple[Write, ...]:
     writes: list[Write] = []
     for obstacle in filter(None, obstacles):
@@ -99,8 +108,19 @@ def _next_writes(
     for old in users.old_users.values():
         writes += old.writes
     writes += removing.writes
+    # Change tags last, so that a rejected change does not delay the removal of users.
+    for obstacle in access:
+        writes += obstacle.writes
     # Remove duplicates, because two checks can request the same write.
     return tuple({(request.act, request.key): request for request in writes}.values())
+
+
+def _management_url(terms: UserTerms) -> str | None:
+    """Returns the URL for the status. A target cluster gets none, because a ControlPlane publishes no such address."""
+    if not terms.management_access or terms.topology.order.cluster:
+        return None
+    # The URL can come from an annotation, so remove any credentials from it.
+    return re.sub("//[^/]*@", "//", terms.bus.management_url, count=1)
 
 
 def _check_broker(terms: UserTerms) -> Obstacle | None:
@@ -170,9 +190,10 @@ def _check_successor(users: UserGenerations, number: int, vhost: Obstacle | None
         return secret
 
     topology = users.terms.topology
-    user = topology.user(number)
-    new_user = {**user, "metadata": {**user["metadata"], "annotations": {MADE_FOR: users.seen.uid}}}
-    for wanted, new in ((user, new_user), (topology.permission(number), None)):
+    for wanted, new in (
+        (topology.user(number), management.new_user(users, number)),
+        (topology.permission(number), None),
+    ):
         state = decide_child(wanted, topology.children.marks, users.seen, new)
         if not state.ready:
             return _obstacle_of(state, reasons.WAITING_FOR_USER)

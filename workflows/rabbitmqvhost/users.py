@@ -43,6 +43,7 @@ class UserTerms(RotationTerms):
     bus: BrokerCluster
     answers: BrokerReport = field(default_factory=BrokerReport)
     limits: dict[str, int] = field(default_factory=dict)
+    management_access: bool = False
 
 
 @dataclass(frozen=True)

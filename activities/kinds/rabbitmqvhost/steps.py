@@ -122,6 +122,7 @@ async def _provision(ctx: StepContext, projection: Projection, topology: Topolog
         topology=topology,
         bus=rabbit.bus,
         limits=dict(ctx.options.vhost_limits),
+        management_access=spec.management_access,
     )
 
     def users(answers: BrokerReport) -> UserGenerations:

@@ -70,9 +70,12 @@ async def test_revoke_ends_all_access_across_a_restart_and_undo_delivers_new_cre
 
 async def test_revoke_closes_the_connections_of_both_broker_users_and_of_no_other_cluster(bus, tmp_path):
     shell = Shell(bus.stage, tmp_path)
-    order, namesake = await asyncio.gather(bus.ready("jobs"), bus.ready("jobs", "target"))
+    order, namesake = await asyncio.gather(bus.ready("jobs", managementAccess=True), bus.ready("jobs", "target"))
     first = await order.url()
+    credentials = [await order.delivered()]
     await shell.run(f"c5c3-orders rotate {order.workflow_id}")
+    credentials.append(await order.delivered())
+    assert [await order.manage("/queues", each) for each in credentials] == [[], []]
     async with (
         connect(first) as previous,
         connect(await order.url()) as current,
@@ -82,6 +85,7 @@ async def test_revoke_closes_the_connections_of_both_broker_users_and_of_no_othe
         try:
             await shell.run("c5c3-orders revoke team-a --yes")
             await closed(previous, current)
+            assert [await order.manage("/queues", each) for each in credentials] == [401, 401]
             assert await is_open(other)
             await shell.run("c5c3-orders revoke team-a --yes --undo")
         finally:

@@ -8,7 +8,7 @@ base:
     controlPlaneRef: {name: cp-invalid-cr-absent, namespace: openstack}
 
 create:
-  - {case: the base, admitted: true, reads: {spec.passwordGeneration: 1, spec.deletionPolicy: Retain, spec.rotation.interval: 720h, spec.rotation.gracePeriod: 24h}}
+  - {case: the base, admitted: true, reads: {spec.passwordGeneration: 1, spec.deletionPolicy: Retain, spec.rotation.interval: 720h, spec.rotation.gracePeriod: 24h, spec.managementAccess: null}}
   - {case: no reference, unset: [spec.controlPlaneRef], refused: Required value, field: spec.controlPlaneRef}
   - {case: a reference without a name, unset: [spec.controlPlaneRef.name], refused: Required value, field: spec.controlPlaneRef.name}
   - {case: a reference with an empty name, set: {spec.controlPlaneRef.name: ""}, refused: at least 1 chars long, field: spec.controlPlaneRef.name}
@@ -45,6 +45,9 @@ create:
   - {case: a grace period of 65 bytes, set: {spec.rotation.gracePeriod: !times [65, "1"]}, refused: Too long, field: spec.rotation.gracePeriod}
   - {case: a grace period as long as the interval, set: {spec.rotation: {interval: 24h}}, refused: set gracePeriod too, field: spec.rotation}
   - {case: a grace period longer than the interval, set: {spec.rotation: {interval: 1h, gracePeriod: 61m}}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.rotation}
+  # managementAccess
+  - {case: management access, set: {spec.managementAccess: true}, admitted: true, reads: {spec.managementAccess: true}}
+  - {case: a tag instead of a boolean, set: {spec.managementAccess: administrator}, refused: must be of type boolean, field: spec.managementAccess}
   # deletionPolicy
   - {case: the policy Delete, set: {spec.deletionPolicy: Delete}, admitted: true}
   - {case: the policy as the topology operator spells it, set: {spec.deletionPolicy: delete}, refused: Unsupported value, field: spec.deletionPolicy}
@@ -61,7 +64,9 @@ update:
   - {case: the largest integer, set: {spec.passwordGeneration: 9223372036854775807}, refused: is at most 1000000000, field: spec.passwordGeneration}
   - {case: the generation left to the default again, stored: {spec.passwordGeneration: 2}, unset: [spec.passwordGeneration], admitted: true, reads: {spec.passwordGeneration: 1}}
   - {case: another schedule, set: {spec.rotation: {interval: 48h, gracePeriod: 1h}}, admitted: true}
+  - {case: management access added, set: {spec.managementAccess: true}, admitted: true}
+  - {case: management access removed, stored: {spec.managementAccess: true}, unset: [spec.managementAccess], admitted: true}
   - {case: another policy, set: {spec.deletionPolicy: Delete}, admitted: true}
 
 status:
-  - {case: all of it, admitted: true, set: {status: &status {observedGeneration: 1, vhost: jobs-0a1b2c3d, username: jobs-0a1b2c3d-v2, passwordGeneration: 2, connectedUsers: [jobs-0a1b2c3d-v1], nextRotation: "2026-02-01T00:00:00Z", secretName: jobs-credentials}}, reads: {status: *status}}
+  - {case: all of it, admitted: true, set: {status: &status {observedGeneration: 1, vhost: jobs-0a1b2c3d, username: jobs-0a1b2c3d-v2, passwordGeneration: 2, managementURL: "http://rabbitmq.openstack.svc:15672", connectedUsers: [jobs-0a1b2c3d-v1], nextRotation: "2026-02-01T00:00:00Z", secretName: jobs-credentials}}, reads: {status: *status}}

@@ -17,6 +17,7 @@ ADMIN = {"username": "default-user", "password": "the default user's password"}
 class FakeBroker:
     """vhosts       the tags of each vhost
     users        the password of each user
+    user_tags    the tags of each user that the topology operator has declared
     permissions  pairs of vhost and user
     narrowed     the users whose permission an administrator has narrowed
     connected    the users that have a connection
@@ -27,6 +28,7 @@ class FakeBroker:
 
     vhosts: dict[str, list[str]] = field(default_factory=dict)
     users: dict[str, str] = field(default_factory=dict)
+    user_tags: dict[str, list[str]] = field(default_factory=dict)
     permissions: set[tuple[str, str]] = field(default_factory=set)
     narrowed: set[str] = field(default_factory=set)
     connected: set[str] = field(default_factory=set)
@@ -41,6 +43,7 @@ class FakeBroker:
 
     def delete_user(self, user: str) -> None:
         self.users.pop(user, None)
+        self.user_tags.pop(user, None)
         self.connected.discard(user)
         self.permissions = {pair for pair in self.permissions if pair[1] != user}
 
@@ -156,6 +159,7 @@ class FakeTopologyOperator:
                 return "failed to retrieve the Secret", {}
             user, password = (b64decode(secret["data"][key]).decode() for key in ("username", "password"))
             broker.users[user] = password
+            broker.user_tags[user] = spec.get("tags", [])
             return "", {"username": user}
         return "", {}
 

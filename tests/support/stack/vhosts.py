@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import shlex
+from base64 import b64encode
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
+import aiohttp
 import amqp
 import pytest
 
@@ -124,6 +127,17 @@ class Vhost(Ordered):
             message = _jobs(opened).basic_get("jobs", no_ack=True)
         return message.body if message else ""
 
+    async def manage(self, path: str, values: dict[str, str] | None = None) -> Any:
+        """Reads the management API with these values of the Secret, by default the current ones.
+
+        Returns the document, or the HTTP status of an error.
+        """
+        values = values or await self.delivered()
+        login = b64encode(f"{values['username']}:{values['password']}".encode()).decode()
+        url = f"{rabbitmq.management_url(self.stage.stack)}/api{path}"
+        async with aiohttp.request("GET", url, headers={"Authorization": f"Basic {login}"}) as response:
+            return await response.json() if response.ok else response.status
+
     async def stored(self, part: str = "data") -> Object | None:
         path = f"kv-v2/{part}/openstack/rabbitmq/{self.plane.namespace}/{self.prefix[:-1]}/credentials"
         found = await asyncio.to_thread(openbao.connection(self.stage.stack).client().read, path)
@@ -158,6 +172,17 @@ class Bus:
         order = await self.order(name, cluster, **spec).place()
         await order.is_ready()
         return order
+
+    async def same_hash(self, name: str, *namespaces: str) -> list[Vhost]:
+        """Creates and assigns the namespaces, and returns an unplaced order for each. All have the same vhost name."""
+        objects = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": each}} for each in namespaces]
+        await kube.apply(self.stage.stack, "management", objects)
+        await self.ground.assign(*({"namespace": each} for each in namespaces))
+        orders = [self.order(name) for _ in namespaces]
+        for order, namespace in zip(orders, namespaces, strict=True):
+            order.namespace = namespace
+        assert len({order.vhost for order in orders}) == 1
+        return orders
 
     async def publish(self, endpoint: str | None) -> None:
         await self.ground.patch(

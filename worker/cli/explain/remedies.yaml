@@ -833,7 +833,7 @@
             Deployment is running. If the broker has lost a node, restart the topology operator, because it may still be
             waiting for that node to respond.
         WaitingForUser:
-          meaning: The topology operator is creating the RabbitMQ user.
+          meaning: The topology operator is creating the RabbitMQ user, or changing its management access.
           who: platform
           help: >-
             This normally resolves within seconds. If it persists, `c5c3-orders explain {order}` shows the topology

@@ -32,6 +32,7 @@ class RabbitMQVhostSpec(Model):
     control_plane_ref: ControlPlaneRef
     password_generation: Generation = 1
     rotation: Schedule = Schedule()
+    management_access: bool = False
     deletion_policy: str = "Retain"
     secret: SecretMetadata | None = None
 
