@@ -32,7 +32,7 @@ async def test_team_lists_only_its_own_queues_across_a_rotation_until_the_field_
         second = await order.delivered()
         assert [await order.manage(QUEUES, each) for each in (first, second)] == [own_queues, own_queues]
         assert (await order.manage("/whoami"))["tags"] == ["management"]
-        assert await order.manage("/vhosts?columns=name") == [{"name": order.vhost}]
+        assert [vhost["name"] for vhost in await order.manage("/vhosts")] == [order.vhost]
         assert [await order.manage(path) for path in (f"/queues/{other.vhost}", "/users")] == [401, 401]
 
         await order.edit(managementAccess=None)
