@@ -41,6 +41,7 @@ _OUTPUTS = {
         "The previous credential works until its grace period is over. After a leak, use\n"
         "`rotate --now`, which rotates again and revokes both credentials immediately."
     ),
+    "/api/queues": "[]",
     "refresh mdbdb": "MariaDBDatabase:team-a/invoices-db: the credential issued at 2026-12-27T13:15:46Z is delivered",
 }
 """The output of the block that contains the key."""
@@ -67,6 +68,12 @@ _FOLLOW_UPS = {
         (
             """kubectl patch -f project.yaml --type=merge -p '{"spec":{"deletionPolicy":"Delete"}}'""",
             "keystoneproject.c5c3.io/analytics patched",
+        ),
+    ],
+    "apply -f vhost.yaml": [
+        (
+            """kubectl patch -f vhost.yaml --type=merge -p '{"spec":{"deletionPolicy":"Delete"}}'""",
+            "rabbitmqvhost.c5c3.io/jobs patched",
         ),
     ],
 }
