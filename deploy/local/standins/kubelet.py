@@ -12,6 +12,7 @@ import base64
 import functools
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -49,11 +50,16 @@ def _read_secret(namespace: str, name: str) -> dict[str, bytes]:
     return {key: base64.b64decode(value) for key, value in json.loads(done.stdout).get("data", {}).items()}
 
 
+def _expand(value: str, variables: dict[str, str]) -> str:
+    """Replaces each `$(NAME)` of an earlier variable, and `$$` with `$`, as the kubelet does."""
+    return re.sub(r"\$\$|\$\(([^)]+)\)", lambda match: variables.get(match[1], match[0]) if match[1] else "$", value)
+
+
 def _variables(pod: Object, namespace: str) -> dict[str, str]:
-    variables = {}
+    variables: dict[str, str] = {}
     for entry in pod["containers"][0].get("env", []):
         if "value" in entry:
-            variables[entry["name"]] = str(entry["value"])
+            variables[entry["name"]] = _expand(str(entry["value"]), variables)
             continue
         reference = entry["valueFrom"]["secretKeyRef"]
         secret = _read_secret(namespace, reference["name"])
