@@ -9,12 +9,11 @@ that an upgrade does not undo an administrator's edit.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from workflows.api.child import Child
-from workflows.children.state import Phase
-from workflows.rabbitmqvhost import reasons
-from workflows.rabbitmqvhost.repair import Obstacle
+from workflows.children.state import ChildState, Phase
 from workflows.rabbitmqvhost.topology import MADE_FOR, state_of
 from workflows.rabbitmqvhost.users import UserGenerations
 from workflows.reconcile.decision import patch
@@ -35,15 +34,13 @@ def new_user(users: UserGenerations, number: int) -> dict[str, Any]:
     return user
 
 
-def check_access(users: UserGenerations, kept: set[int]) -> list[Obstacle]:
-    """Returns an obstacle for each generation in `kept` whose access in the broker may differ from the spec."""
-    obstacles = [
-        _check_user(users, number, user) for number, user in sorted(users.credentials.items()) if number in kept
-    ]
-    return [obstacle for obstacle in obstacles if obstacle is not None]
+def pending_changes(users: UserGenerations, kept: set[int]) -> list[ChildState]:
+    """Returns the state of each User in `kept` whose access in the broker may differ from the spec."""
+    states = [_check_user(users, number, user) for number, user in sorted(users.credentials.items()) if number in kept]
+    return [state for state in states if state is not None]
 
 
-def _check_user(users: UserGenerations, number: int, user: Child) -> Obstacle | None:
+def _check_user(users: UserGenerations, number: int, user: Child) -> ChildState | None:
     wants_access = users.terms.management_access
     is_managed = _MANAGED_TAGS in user.metadata.annotations
     if not wants_access and not is_managed:
@@ -65,13 +62,12 @@ def _check_user(users: UserGenerations, number: int, user: Child) -> Obstacle | 
             f"Management access cannot be removed from user {name!r}, because its password is missing. Run"
             " `c5c3-orders rotate --now` on this order to delete the user."
         )
-        return Obstacle(reasons.WAITING_FOR_USER, message)
+        return ChildState(phase=Phase.WAITING, message=message)
 
     message = f"Management access is being {'granted to' if wants_access else 'removed from'} user {name!r}."
     if needs_patch:
         # Use a merge patch, because an apply cannot remove a field that was set when the object was created.
         change = {"metadata": {"annotations": {_MANAGED_TAGS: "true"}}, "spec": {"tags": tags}}
-        return Obstacle(reasons.WAITING_FOR_USER, message, (patch(reference_to(user), change),))
+        return ChildState(phase=Phase.WAITING, message=message, writes=(patch(reference_to(user), change),))
     state = state_of(user)
-    reason = reasons.FAILED if state.phase is Phase.FAILED else reasons.WAITING_FOR_USER
-    return Obstacle(reason, f"{message} {state.message}")
+    return replace(state, message=f"{message} {state.message}")

@@ -72,7 +72,7 @@ def _decide_users(users: UserGenerations, vhost: Obstacle | None) -> Decision:
         removing = replace(removing, left=users.unclosed)
     # Repair older users only after the current user works.
     broken = repair.broken_older_users(users, kept) if live is None else []
-    access = management.check_access(users, kept)
+    access = [_obstacle_of(state, reasons.WAITING_FOR_USER) for state in management.pending_changes(users, kept)]
 
     writes = _next_writes(users, [vhost, successor, live], broken, removing, access)
     fields = {
@@ -86,8 +86,8 @@ def _decide_users(users: UserGenerations, vhost: Obstacle | None) -> Decision:
     if successor is not None and successor.reason in (reasons.ERROR, reasons.FAILED):
         # The new user has failed permanently, so report that even though the current user still works.
         return _not_ready(successor, writes, fields)
-    if access:
-        return _not_ready(access[0], writes, fields)
+    if pending := next(filter(None, access), None):
+        return _not_ready(pending, writes, fields)
     verdict = _ready_verdict(users, successor, removing, is_repairing=bool(broken))
     linger = removing.linger or _awaits_operator(successor)
     return Decision(verdict=verdict, writes=writes, fields=fields, linger=linger)
@@ -98,7 +98,7 @@ def _next_writes(
     obstacles: list[Obstacle | None],
     broken: list[int],
     removing: RemovalDecision,
-    access: list[Obstacle],
+    access: list[Obstacle | None],
 ) -> tuple[Write, ...]:
     writes: list[Write] = []
     for obstacle in filter(None, obstacles):
@@ -109,7 +109,7 @@ def _next_writes(
         writes += old.writes
     writes += removing.writes
     # Change tags last, so that a rejected change does not delay the removal of users.
-    for obstacle in access:
+    for obstacle in filter(None, access):
         writes += obstacle.writes
     # Remove duplicates, because two checks can request the same write.
     return tuple({(request.act, request.key): request for request in writes}.values())
