@@ -163,6 +163,7 @@ REST = (
             *_files("e2e/outages", "passing_lockout", "snapshot", "traces"),
             *_ONE_OUTAGE_OF_EACH_SYSTEM,
             *_USING_RARE_RIGHTS,
+            "e2e/outages/test_same_prefix.py::test_rejected_database_order_opens_and_revokes_nothing",
             "e2e/tenants/test_sharing.py::test_project_stays_for_an_order_of_another_plane",
             "e2e/lifecycle",
             "e2e/vhosts",
@@ -192,6 +193,7 @@ PROVE = (
         (
             *_files("e2e/tools", "six_services", "deployment_tools", "audit"),
             "e2e/outages/test_nova.py",
+            "e2e/outages/test_same_prefix.py",
             *_files("e2e/outages", "slow_requests", "replicated_mariadb", "broker_tls", "audit", "keystone_rules"),
             "e2e/outages",
             "e2e/stack",

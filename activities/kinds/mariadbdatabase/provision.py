@@ -160,7 +160,7 @@ async def _fetch_credential(ctx: DatabaseContext, projection: Projection, report
 async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: Cluster) -> None:
     """Reads the MariaDB and the order's Database.
 
-    If that Database is yet to be created, it also reads all other Databases that name the same schema.
+    If that Database is yet to be created, it also reads the schema's claim, and all other Databases that name it.
     """
     namespace = ctx.plane.keystone_namespace
     name = manifests.database(ctx.order)["metadata"]["name"]
@@ -177,9 +177,11 @@ async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: C
 
     # Only Databases created by this operator have the schema label, so also list the unlabeled ones
     # and compare their schema names.
-    labelled, unlabelled = await asyncio.gather(
+    labelled, unlabelled, _ = await asyncio.gather(
         keystone.list(DATABASE, namespace, labels=manifests.schema_label(ctx.schema_name)),
         keystone.list(DATABASE, namespace, labels={f"!{SCHEMA_HASH}": None}),
+        # An order for another's retained schema must not write, or it would take the child prefix of that owner.
+        projection.read_claim(ctx.plane.namespace, manifests.claim(ctx.order)),
     )
     for raw in (*labelled["items"], *unlabelled["items"]):
         if manifests.schema_of(raw.get("spec") or {}, raw["metadata"]["name"]) == ctx.schema_name:

@@ -222,7 +222,7 @@ async def check_cannot_read_payroll(order, data):
         await order.sql(data, "SELECT * FROM payroll.salaries")
 
 
-async def test_rejected_database_order_neither_opens_a_foreign_schema_nor_revokes_the_first_order(real_stack):
+async def test_rejected_database_order_opens_and_revokes_nothing(real_stack):
     first = Database(estate(real_stack), "app", "pr-6868", policy="Delete")
     second = Database(estate(real_stack), "app", "pr-71424", schema="payroll")
     async with payroll(real_stack), previews(real_stack, first.namespace, second.namespace):
@@ -238,6 +238,20 @@ async def test_rejected_database_order_neither_opens_a_foreign_schema_nor_revoke
         await second.gone()
         assert await first.logs_in(data)
         assert await second.claims() == []
+
+
+async def test_retained_schema_returns_to_its_order_while_a_rejected_order_has_the_same_prefix(real_stack):
+    owner, other = (Database(estate(real_stack), "app", namespace) for namespace in ("pr-6868", "pr-71424"))
+    async with previews(real_stack, owner.namespace, other.namespace):
+        await (await owner.place()).is_ready()
+        await owner.sql(await owner.delivered(), "CREATE TABLE app.notes AS SELECT 1 AS one")
+        await owner.delete()
+        await owner.gone()
+        await (await other.place()).reads("DatabaseReady", "DatabaseCollision")
+        owner.policy = "Delete"
+        await (await owner.place()).is_ready()
+        assert await owner.sql(await owner.delivered(), "SELECT * FROM app.notes") == [(1,)]
+        assert await other.delivered() == {}
 
 
 async def test_upgrade_leaves_the_prefix_with_the_order_that_has_the_children(real_stack, tmp_path):

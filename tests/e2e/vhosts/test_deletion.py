@@ -161,7 +161,7 @@ async def test_deleting_a_refused_order_with_the_same_hash_leaves_the_other_vhos
     await bus.ground.assign(*({"namespace": name} for name in names))
     await (await owner.place()).is_ready()
     async with connect(await owner.url()) as client:
-        await (await refused.place()).wait_for_message("VhostReady", "refusing to adopt")
+        await (await refused.place()).reads("VhostReady", "VhostCollision")
         await refused.delete()
         await refused.gone()
         assert await is_open(client)

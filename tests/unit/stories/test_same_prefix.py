@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import suppress
+from dataclasses import replace
 
 import pytest
 from temporalio.exceptions import ApplicationError
@@ -229,6 +230,34 @@ def test_loser_takes_over_only_after_the_winners_teardown(kind, has_claim):
         assert passwords(story).isdisjoint(previous)
 
     play(kind, test)
+
+
+@pytest.mark.parametrize("kind", OBSTACLES)
+def test_order_that_is_rejected_for_retained_data_does_not_keep_its_owner_from_returning(kind):
+    async def test(story):
+        owner, other = await rivals(story)
+        await story.order(owner)
+        await turns(story, owner)
+        await story.world.delete(owner)
+        await turns(story, owner)
+        await story.order(other)
+        await turns(story, other, count=3)
+        assert (await reported(story, other))[0].endswith("Collision")
+        await story.order(owner)
+        await turns(story, other, owner)
+        assert ready(await story.world.live(owner))
+
+    play(kind, test)
+
+
+@in_memory(Vhosts)
+async def test_record_of_a_target_clusters_name_does_not_take_the_prefix(story):
+    await story.place("one")
+    inputs = await story.world.inputs(story.one)
+    ctx = await run(story.world.steps._writing, inputs)
+    on_target = inputs.model_copy(update={"ref": story.one.model_copy(update={"cluster": "edge-1"})})
+    await replace(ctx, inputs=on_target).record_cluster()
+    assert len(await story.world.leases()) == len(await story.world.name_claims()) == 1
 
 
 @pytest.mark.parametrize("kind", OBSTACLES)
