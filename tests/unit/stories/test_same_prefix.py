@@ -298,6 +298,39 @@ def test_loser_without_a_plane_does_not_revoke_the_winner(kind):
 
 
 @in_memory(Databases)
+async def test_order_without_a_plane_revokes_nothing_by_name_if_the_owner_cannot_be_read(story):
+    _, loser = await with_winner(story)
+    before = outside_kubernetes(story)
+    await story.world.delete_plane()
+    await story.world.delete(loser)
+    send = story.admin._request
+
+    async def deny(method, kind, *place, **options):
+        if (method, kind) == ("GET", LEASE) and "fieldSelector" in (options.get("query") or {}):
+            raise ClusterError("listing Leases", 403, "Forbidden", "a policy denies it")
+        return await send(method, kind, *place, **options)
+
+    story.admin._request = deny
+    await story.world.torn_down(loser)
+    assert await story.world.find(loser) is None
+    assert outside_kubernetes(story) == before
+
+
+@pytest.mark.parametrize("kind", OBSTACLES)
+def test_teardown_revokes_the_winners_access_despite_an_outdated_claim(kind):
+    async def test(story):
+        winner, loser = await with_winner(story)
+        await delete_claim(story, winner)
+        await add_claim(story, loser, claim_name(loser))
+        await story.world.delete(winner)
+        await turns(story, winner)
+        assert (await story.world.find(winner), passwords(story)) == (None, set())
+        assert await holder(story, loser) == loser.workflow_id
+
+    play(kind, test)
+
+
+@in_memory(Databases)
 async def test_poll_of_the_loser_ends_only_when_the_prefix_is_free(story):
     winner, loser = await with_winner(story)
     wait = PollInput(ref=loser, generation=1, verdicts=story.world.verdicts[loser], every=60)
@@ -421,7 +454,8 @@ async def test_foreign_database_with_the_childs_name_is_rejected_before_any_writ
     await story.admin.create(DATABASE, {"metadata": meta, "spec": {"name": "other", "mariaDbRef": {"name": "mariadb"}}})
     await story.place("one")
     await story.turns(3)
-    assert (await reported(story, ref))[0] == "DatabaseCollision"
+    reason, message = await reported(story, ref)
+    assert (reason, "refusing to adopt" in message) == ("DatabaseCollision", True)
     assert (story.engine.calls, await story.world.leases()) == ([], [])
 
 
