@@ -64,7 +64,8 @@ def _check_user(users: UserGenerations, number: int, user: Child) -> ChildState 
         )
         return ChildState(phase=Phase.WAITING, message=message)
 
-    message = f"Management access is being {'granted to' if wants_access else 'removed from'} user {name!r}."
+    # A paused order keeps this message, so it must not promise progress.
+    message = f"Management access has not been {'granted to' if wants_access else 'removed from'} user {name!r} yet."
     if needs_patch:
         # Use a merge patch, because an apply cannot remove a field that was set when the object was created.
         change = {"metadata": {"annotations": {_MANAGED_TAGS: "true"}}, "spec": {"tags": tags}}

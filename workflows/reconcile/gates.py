@@ -54,9 +54,10 @@ def prefix_taken_failure(prefix: str) -> GateFailure:
     return GateFailure(
         reason="",
         message=f"The names of this order's objects would start with {prefix!r}, but an order in another namespace or"
-        " cluster already uses these names, so this order is not reconciled. Delete it, which does not affect the"
-        " other order, and create it again with a different metadata.name. If you need this name, for example to"
-        " reclaim retained data, ask the platform team. The worker's log names the other order.",
+        " cluster already uses these names, so this order is not reconciled. If you need this order's name, for example"
+        " to reclaim retained data, ask the platform team to remove the other order, which the worker's log names as"
+        " takenBy, and then run `c5c3-orders resync` on this order. Otherwise, delete this order, which does not affect"
+        " the other one, and create it again with a different metadata.name.",
         requeue_after=FROZEN_SECONDS,
     )
 

@@ -270,7 +270,9 @@ async def test_upgrade_leaves_the_prefix_with_the_order_that_has_the_children(re
         (listing, _), (query,) = (blocks_under(UPGRADES, CHECK, language) for language in ("sh", "sql"))
         orders = await Shell(real_stack, tmp_path).run(listing.text)
         assert (orders.count(first.role), "payroll" in orders) == (2, False)
-        assert (leaked["username"], "payroll") in await sql(real_stack, query.text)
+        listed = await sql(real_stack, query.text)
+        assert (leaked["username"], "payroll") in listed
+        assert first.effective not in {schema for _, schema in listed}
         await second.resync()
         await until(second.live, has_collided)
         rotated = await run(real_stack.stack, "rotate", "--now", first.workflow_id)

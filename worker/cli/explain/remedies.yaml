@@ -148,12 +148,13 @@
         ProjectCollision:
           meaning: >-
             The project name is unavailable: Keystone has a project with this name that the order did not create,
-            another order has claimed the name, or the ControlPlane reserves it. This reason is also reported if an
-            order in another namespace already uses the same generated object names.
+            another order has claimed the name, or the ControlPlane reserves it. It is also reported if an order in
+            another namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different `spec.projectName`. To use the existing project instead,
-            set `spec.existing: true`, and ask the platform team to run the command in the message.
+            set `spec.existing: true`, and ask the platform team to run the command in the message. If the generated
+            names are in use, choose a different `metadata.name` instead.
           in_message: true
         ProjectNotAllowed:
           meaning: >-
@@ -220,10 +221,12 @@
         ServiceAccountCollision:
           meaning: >-
             The user name is unavailable: Keystone has a user with this name that the order did not create, another
-            order has claimed the name, or the ControlPlane reserves it. This reason is also reported if an order in
-            another namespace already uses the same generated object names.
+            order has claimed the name, or the ControlPlane reserves it. It is also reported if an order in another
+            namespace already uses the same generated object names.
           who: tenant
-          help: Delete the order, and recreate it with a different `spec.userName`.
+          help: >-
+            Delete the order, and recreate it with a different `spec.userName`. If the generated names are in use,
+            choose a different `metadata.name` instead.
           in_message: true
         SecretStoreNotReady: &secret-store-not-ready
           meaning: The SecretStore that connects External Secrets to OpenBao is missing, being deleted or not Ready.
@@ -352,12 +355,13 @@
           in_message: true
         RoleAssignmentCollision:
           meaning: >-
-            The group already has the role on the existing project, but the role was not granted by an order. This
-            reason is also reported if an order in another namespace already uses the same generated object names.
+            The group already has the role on the existing project, but the role was not granted by an order. It is also
+            reported if an order in another namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, which leaves the role in place. To have the order manage the role instead, ask an
-            administrator to remove the role with `openstack role remove`. The order then grants it again.
+            administrator to remove the role with `openstack role remove`. The order then grants it again. If the
+            generated names are in use, choose a different `metadata.name` instead.
           in_message: true
         ProjectNotAllowed:
           meaning: >-
@@ -546,13 +550,14 @@
         ServiceCollision:
           meaning: >-
             The catalog has a service with this type and name that the order did not create, or an endpoint that
-            conflicts with a requested endpoint. This reason is also reported if an order in another namespace already
-            uses the same generated object names.
+            conflicts with a requested endpoint. It is also reported if an order in another namespace already uses the
+            same generated object names.
           who: tenant
           help: >-
             To adopt the existing service, set `spec.catalog.adopt` to true; deleting the order then deletes the
             service. Otherwise, recreate the order with a different `spec.catalog.serviceName`. For an endpoint
-            conflict, use a different URL, or ask a Keystone administrator to delete the existing endpoint.
+            conflict, use a different URL, or ask a Keystone administrator to delete the existing endpoint. If the
+            generated names are in use, choose a different `metadata.name` instead.
           in_message: true
         WaitingForCatalog: &waiting-for-catalog
           meaning: K-ORC is creating or removing the service or an endpoint.
@@ -590,13 +595,14 @@
             True: the order has no `spec.account`.
         ServiceAccountCollision:
           meaning: >-
-            The user name or project name is already in use in Keystone, or the ControlPlane reserves it. This reason is
-            also reported if an order in another namespace already uses the same generated object names.
+            The user name or project name is already in use in Keystone, or the ControlPlane reserves it. It is also
+            reported if an order in another namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with different names. To adopt an existing user instead, set
             `spec.account.adopt` to true. To use an existing project, create the order with
-            `spec.account.project.create` set to false.
+            `spec.account.project.create` set to false. If the generated names are in use, choose a different
+            `metadata.name` instead.
           in_message: true
         SecretStoreNotReady:
           <<: *secret-store-not-ready
@@ -687,12 +693,13 @@
           meaning: >-
             The schema already exists or its name is reserved for another owner, so this order cannot use it. The
             worker's log shows the owner. The name of a dropped schema stays reserved if a MariaDB server has not
-            confirmed the deletion. This reason is also reported if an order in another namespace already uses the same
-            generated object names.
+            confirmed the deletion. It is also reported if an order in another namespace already uses the same generated
+            object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different `spec.databaseName`. If the schema is yours, send the
-            message to the platform team. The message explains how to transfer the schema to this order.
+            message to the platform team. The message explains how to transfer the schema to this order. If the
+            generated names are in use, choose a different `metadata.name` instead.
           in_message: true
         WaitingForClientCertificate:
           meaning: cert-manager has not issued the ControlPlane's client certificate for OpenBao yet.
@@ -756,12 +763,13 @@
         ServiceCollision:
           meaning: >-
             The service name or type is already in use or reserved, or the service has an endpoint with the same
-            interface and URL that the order did not create. This reason is also reported if an order in another
-            namespace already uses the same generated object names.
+            interface and URL that the order did not create. It is also reported if an order in another namespace
+            already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different `spec.serviceName` or `spec.serviceType`. For an endpoint
-            conflict, use a different URL.
+            conflict, use a different URL. If the generated names are in use, choose a different `metadata.name`
+            instead.
           in_message: true
         WaitingForCatalog: *waiting-for-catalog
         CatalogFailed: *catalog-failed
@@ -817,7 +825,9 @@
           help: Install the RabbitMQ Messaging Topology Operator, 1.20 or newer.
           in_message: true
         VhostCollision:
-          meaning: The broker already has a vhost with this name that belongs to another order, or was not created by an order.
+          meaning: >-
+            The broker already has a vhost with this name that belongs to another order, or was not created by an order.
+            It is also reported if an order in another namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different name. If the vhost is yours and no order created it, send
