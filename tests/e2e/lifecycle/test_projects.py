@@ -40,7 +40,10 @@ async def test_order_creates_a_project_and_its_deletion_leaves_nothing(place: Pl
         },
     }  # fmt: skip
     for child in await order.children():
-        claims = {"c5c3.io/claims": "project"} if child["metadata"]["name"].startswith("c5c3-claim-") else {}
+        claimed = {"c5c3-claim": "project", "c5c3-prefix": "prefix"}.get(
+            "-".join(child["metadata"]["name"].split("-")[:2])
+        )
+        claims = {"c5c3.io/claims": claimed} if claimed else {}
         assert child["metadata"]["labels"] == order.labels | claims
         assert "ownerReferences" not in child["metadata"]
     await until(order.asked, lambda probe: probe is None)  # K-ORC releases the deleted probe
@@ -141,7 +144,7 @@ async def test_of_two_orders_for_one_name_exactly_one_gets_it(real_stack: Stage,
     assert len(await first.rows()) == 1
     won, lost = (first, second) if await first.managed() else (second, first)
     assert await lost.managed() is None
-    claims = await kube.items(real_stack.stack, "management", LEASES, "openstack")
+    claims = await kube.items(real_stack.stack, "management", LEASES, "openstack", "c5c3.io/claims=project")
     holders = [lease["spec"]["holderIdentity"] for lease in claims]
     assert holders.count(won.workflow_id) == 1
     assert lost.workflow_id not in holders

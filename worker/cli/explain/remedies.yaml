@@ -148,8 +148,8 @@
         ProjectCollision:
           meaning: >-
             The project name is unavailable: Keystone has a project with this name that the order did not create,
-            another order has claimed the name, or the ControlPlane reserves it. It is also reported if an order in
-            another namespace already uses the same generated object names.
+            another order has claimed the name, or the ControlPlane reserves it. This reason is also reported if an
+            order in another namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different `spec.projectName`. To use the existing project instead,
@@ -221,8 +221,8 @@
         ServiceAccountCollision:
           meaning: >-
             The user name is unavailable: Keystone has a user with this name that the order did not create, another
-            order has claimed the name, or the ControlPlane reserves it. It is also reported if an order in another
-            namespace already uses the same generated object names.
+            order has claimed the name, or the ControlPlane reserves it. This reason is also reported if an order in
+            another namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different `spec.userName`. If the generated names are in use,
@@ -355,8 +355,8 @@
           in_message: true
         RoleAssignmentCollision:
           meaning: >-
-            The group already has the role on the existing project, but the role was not granted by an order. It is also
-            reported if an order in another namespace already uses the same generated object names.
+            The group already has the role on the existing project, but the role was not granted by an order. This
+            reason is also reported if an order in another namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, which leaves the role in place. To have the order manage the role instead, ask an
@@ -550,8 +550,8 @@
         ServiceCollision:
           meaning: >-
             The catalog has a service with this type and name that the order did not create, or an endpoint that
-            conflicts with a requested endpoint. It is also reported if an order in another namespace already uses the
-            same generated object names.
+            conflicts with a requested endpoint. This reason is also reported if an order in another namespace already
+            uses the same generated object names.
           who: tenant
           help: >-
             To adopt the existing service, set `spec.catalog.adopt` to true; deleting the order then deletes the
@@ -595,8 +595,8 @@
             True: the order has no `spec.account`.
         ServiceAccountCollision:
           meaning: >-
-            The user name or project name is already in use in Keystone, or the ControlPlane reserves it. It is also
-            reported if an order in another namespace already uses the same generated object names.
+            The user name or project name is already in use in Keystone, or the ControlPlane reserves it. This reason is
+            also reported if an order in another namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with different names. To adopt an existing user instead, set
@@ -693,8 +693,8 @@
           meaning: >-
             The schema already exists or its name is reserved for another owner, so this order cannot use it. The
             worker's log shows the owner. The name of a dropped schema stays reserved if a MariaDB server has not
-            confirmed the deletion. It is also reported if an order in another namespace already uses the same generated
-            object names.
+            confirmed the deletion. This reason is also reported if an order in another namespace already uses the same
+            generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different `spec.databaseName`. If the schema is yours, send the
@@ -763,8 +763,8 @@
         ServiceCollision:
           meaning: >-
             The service name or type is already in use or reserved, or the service has an endpoint with the same
-            interface and URL that the order did not create. It is also reported if an order in another namespace
-            already uses the same generated object names.
+            interface and URL that the order did not create. This reason is also reported if an order in another
+            namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different `spec.serviceName` or `spec.serviceType`. For an endpoint
@@ -827,7 +827,7 @@
         VhostCollision:
           meaning: >-
             The broker already has a vhost with this name that belongs to another order, or was not created by an order.
-            It is also reported if an order in another namespace already uses the same generated object names.
+            This reason is also reported if an order in another namespace already uses the same generated object names.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different name. If the vhost is yours and no order created it, send
