@@ -207,6 +207,7 @@ async def test_teardown_revokes_leases_before_deleting_children_and_retain_keeps
         "delete vaultdynamicsecrets",
         "delete databases",
         "delete secrets",
+        "delete leases",  # the claim on the child prefix
     ]
     assert await order.users() == set()
     await until(order.children, lambda found: not found)

@@ -26,7 +26,7 @@ async def one_project_each(orders: list[Order]) -> None:
         assert live is not None
         assert live["status"]["projectID"] == row["id"]
         # K-ORC may take a moment to let a probe go that was deleted before its project was made.
-        children = await until(order.children, lambda found: len(found) == 2)
+        children = await until(order.children, lambda found: len(found) == 3)  # the Project and two claims
         assert children[0]["metadata"]["name"] == order.child
         assert len(await until(order.open_runs, lambda runs: len(runs) == 1)) == 1
 
