@@ -130,7 +130,9 @@ spec:
               default: {observedGeneration: -1}
               properties:
                 conditions:
-                  description: ProjectReady reports the state of the project. Ready is True when ProjectReady is True.
+                  description: >-
+                    ProjectReady reports the state of the project. QuotasReady exists only if the ControlPlane sets
+                    quotas for it. Ready is True when these conditions are True.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -190,6 +192,15 @@ spec:
                   description: The project's domain, once the project exists. Clients need it as OS_PROJECT_DOMAIN_NAME.
                   type: string
                   maxLength: 255
+                quotas:
+                  description: >-
+                    The quotas that the operator has set, by service and key. A later manual change in OpenStack is not
+                    shown here.
+                  type: object
+                  additionalProperties:
+                    type: object
+                    additionalProperties:
+                      type: integer
           x-kubernetes-validations:
             # Children carry the name as a label value, which is limited to 63 bytes. The rule applies only on creation: names never change,
             # and an object older than the rule must still be able to lose its finalizer. CEL counts code points, which equal bytes here

@@ -195,6 +195,32 @@ class AllowedProject(Model):
         return f"project {self.name!r} of domain {self.domain_name!r}"
 
 
+QuotaValues = dict[str, dict[str, int]]
+"""Limits by service and key, such as `{"compute": {"cores": 100}}`."""
+
+
+class Quotas(Model):
+    """The limits for each project that an order creates, by the keys of Nova, Cinder and Neutron. -1 is unlimited."""
+
+    compute: dict[str, int] = Field(default_factory=dict)
+    volume: dict[str, int] = Field(default_factory=dict)
+    network: dict[str, int] = Field(default_factory=dict)
+
+    @property
+    @replayed
+    def by_service(self) -> QuotaValues:
+        """The limits of the services that have any."""
+        return {service: limits for service, limits in self if limits}
+
+
+class QuotaEndpoints(Model):
+    """The URLs of the services in `Quotas`. They receive the admin's token, so they never come from the catalog."""
+
+    compute: str = ""
+    volume: str = ""
+    network: str = ""
+
+
 class NamespaceAssignment(Model):
     """Allows orders on one cluster, from one namespace or from all that match a prefix such as `pr-*`."""
 
@@ -204,6 +230,7 @@ class NamespaceAssignment(Model):
     allowed_groups: tuple[Group, ...] = ()
     allowed_projects: tuple[AllowedProject, ...] = ()
     allow_catalog_entries: bool = False
+    quotas: Quotas = Quotas()
 
     @property
     def place(self) -> tuple[str, str]:
@@ -220,3 +247,4 @@ class ControlPlaneSpec(Model):
     services: Services = Services()
     korc: Korc = Korc()
     namespace_assignments: tuple[NamespaceAssignment, ...] = ()
+    quota_endpoints: QuotaEndpoints = QuotaEndpoints()

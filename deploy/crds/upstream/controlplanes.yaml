@@ -521,6 +521,65 @@ spec:
                       allowCatalogEntries:
                         description: Whether the namespace may order KeystoneCatalogEntries.
                         type: boolean
+                      quotas:
+                        description: >-
+                          The quotas of each project that a KeystoneProject in the namespace creates, or has created.
+                          -1 means unlimited. Each service needs a URL in quotaEndpoints. CobaltCore's CRD does not have
+                          this field.
+                        type: object
+                        # A misspelled service is kept, so that `doctor` can report it.
+                        x-kubernetes-preserve-unknown-fields: true
+                        properties:
+                          compute:
+                            description: Nova's limits, such as instances, cores and ram (in MiB).
+                            type: object
+                            maxProperties: 64
+                            additionalProperties:
+                              type: integer
+                              format: int32
+                              minimum: -1
+                              maximum: 2147483647
+                          volume:
+                            description: Cinder's limits, such as volumes, gigabytes and snapshots.
+                            type: object
+                            maxProperties: 64
+                            additionalProperties:
+                              type: integer
+                              format: int32
+                              minimum: -1
+                              maximum: 2147483647
+                          network:
+                            description: Neutron's limits, such as network, router and floatingip.
+                            type: object
+                            maxProperties: 64
+                            additionalProperties:
+                              type: integer
+                              format: int32
+                              minimum: -1
+                              maximum: 2147483647
+                quotaEndpoints:
+                  description: >-
+                    The URLs at which the operator sets quotas. They receive the admin's token, so the operator never
+                    takes them from the catalog. `plane assign --quota` adds a missing URL. CobaltCore's CRD does not
+                    have this field.
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                  properties:
+                    compute:
+                      description: Nova's URL, such as `https://nova.example.com:8774/v2.1`.
+                      type: string
+                      maxLength: 2048
+                      pattern: ^https?://[^\s/?#@]+(/[^\s?#]*)?$
+                    volume:
+                      description: Cinder's URL, such as `https://cinder.example.com:8776/v3`.
+                      type: string
+                      maxLength: 2048
+                      pattern: ^https?://[^\s/?#@]+(/[^\s?#]*)?$
+                    network:
+                      description: Neutron's URL, such as `https://neutron.example.com:9696`.
+                      type: string
+                      maxLength: 2048
+                      pattern: ^https?://[^\s/?#@]+(/[^\s?#]*)?$
               x-kubernetes-validations:
                 - rule: >-
                     (has(self.services) && has(self.services.keystone) && has(self.services.keystone.mode) &&
