@@ -14,11 +14,10 @@ from pathlib import Path
 from typing import Any
 
 import requests
-from requests.adapters import HTTPAdapter
 from requests.utils import DEFAULT_CA_BUNDLE_PATH
-from urllib3.util import create_urllib3_context
 
 from activities.clients import text_files
+from activities.clients.openstack.authentication import VerifyingAdapter
 from worker.cli.errors import CommandError, print_stderr
 
 MOST_BYTES = 128 * 1024 - len("cacert=\0")
@@ -111,23 +110,6 @@ def _from_bundle(url: str, path: str) -> list[str]:
             return []
     *below, root = adapter.verified
     return [*(certificate for certificate in below if certificate not in adapter.sent), root]
-
-
-class VerifyingAdapter(HTTPAdapter):
-    """An adapter for `requests` that verifies certificates in the same way on every version of Python.
-
-    From 3.13 on, urllib3 would refuse a CA from plain `openssl req -x509`, which K-ORC accepts. It would also accept a
-    chain without its root, which most of the tenants' clients refuse.
-    """
-
-    def __init__(self) -> None:
-        super().__init__()
-        self._context = create_urllib3_context()
-        self._context.verify_flags &= ~(ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN)
-
-    def build_connection_pool_key_attributes(self, request: Any, verify: Any, cert: Any = None) -> Any:
-        host, pool = super().build_connection_pool_key_attributes(request, verify, cert)
-        return host, {**pool, "ssl_context": self._context}
 
 
 class _ChainRecordingAdapter(VerifyingAdapter):

@@ -14,15 +14,11 @@ from urllib.parse import urlsplit
 from openstack.config.cloud_region import CloudRegion
 from openstack.exceptions import ConfigException
 
+from activities.clients.openstack.authentication import AUTH_FIELDS, default_domains
 from worker.cli.errors import CommandError
 from worker.cli.keystone import ca_bundle
 from worker.cli.keystone.loader import QUOTE, CloudConfigLoader
 
-_AUTH = (
-    "auth_url", "username", "user_id", "password", "user_domain_name", "user_domain_id",
-    "project_name", "project_id", "project_domain_name", "project_domain_id",
-    "application_credential_id", "application_credential_name", "application_credential_secret",
-)  # fmt: skip
 INTERFACES = ("public", "internal", "admin")
 SECRETS = ("password", "application_credential_secret")
 _TYPES = ("password", "v3password", "v3applicationcredential")
@@ -78,7 +74,7 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
     if config.get("cert"):
         raise CommandError("the cloud is configured with a client certificate, which K-ORC does not support")
 
-    domains = _default_domains(given, config)
+    domains = default_domains(given, config)
     assumed = set(domains)
     interface = interface or _interface(cloud)
     if not interface:
@@ -105,7 +101,7 @@ def of_entry(entry: Mapping[str, Any], ca_file: str) -> AdminCloud:
     """Returns the login of one cloud in a Secret's clouds.yaml. Its paths, plugins and profiles are ignored."""
     auth = _auth_fields(entry)
     auth_url = with_v3_path(auth.pop("auth_url", ""))
-    return AdminCloud(auth_url, {**auth, **_default_domains(auth, entry)}, region="", interface="", ca_file=ca_file)
+    return AdminCloud(auth_url, {**auth, **default_domains(auth, entry)}, region="", interface="", ca_file=ca_file)
 
 
 def _load_cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
@@ -150,7 +146,7 @@ def _load_cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
 def _overriding_variables(entry: Mapping[str, Any], variables: Mapping[str, str]) -> tuple[str, ...]:
     """Returns the names of the variables that differ from the login of this cloud in clouds.yaml."""
     written = entry.get("auth") or {}
-    in_both = [key for key in _AUTH if written.get(key) and variables.get(key)]
+    in_both = [key for key in AUTH_FIELDS if written.get(key) and variables.get(key)]
     return tuple(f"OS_{key.upper()}" for key in in_both if variables[key] != str(written[key]))
 
 
@@ -215,24 +211,13 @@ def _auth_fields(config: Mapping[str, Any]) -> dict[str, str]:
 
     openstacksdk puts the values of OS_* variables at the top level of `config`. They override those under `auth`.
     """
-    given = {**(config.get("auth") or {}), **{key: config[key] for key in _AUTH if config.get(key)}}
+    given = {**(config.get("auth") or {}), **{key: config[key] for key in AUTH_FIELDS if config.get(key)}}
     if given.get("system_scope") or config.get("system_scope"):
         raise CommandError("the credential has a system scope, but must be scoped to a project, such as admin")
-    for key in _AUTH:
+    for key in AUTH_FIELDS:
         if isinstance(given.get(key), list | dict):
             raise CommandError(f"auth.{key} was parsed as a YAML list or mapping: {QUOTE}")
-    return {key: str(given[key]) for key in _AUTH if given.get(key) not in (None, "")}
-
-
-def _default_domains(auth: Mapping[str, str], config: Mapping[str, Any]) -> dict[str, str]:
-    """Returns the default domain for a user and a project that have a name and no domain, as `openstack` does."""
-    settings = {**config, **(config.get("auth") or {})}
-    default = str(settings.get("default_domain") or settings.get("default_domain_id") or "default")
-    domains = {}
-    for owner, name in (("user", "username"), ("project", "project_name")):
-        if name in auth and not {f"{owner}_domain_name", f"{owner}_domain_id"} & auth.keys():
-            domains[f"{owner}_domain_id"] = default
-    return domains
+    return {key: str(given[key]) for key in AUTH_FIELDS if given.get(key) not in (None, "")}
 
 
 def _with_secret(auth: dict[str, str]) -> dict[str, str]:

@@ -6,15 +6,19 @@ import re
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, cast
+from typing import cast
 
 from keystoneauth1 import exceptions
 from keystoneauth1.access import AccessInfoV3
-from keystoneauth1.identity import v3
 from keystoneauth1.session import Session
 
+from activities.clients.openstack.authentication import (
+    VerifyingAdapter,
+    auth_plugin,
+    innermost_error_text,
+    is_keystones_refusal,
+)
 from worker.cli.errors import CommandError
-from worker.cli.keystone.ca_bundle import VerifyingAdapter
 from worker.cli.keystone.config import INTERFACES, SECRETS, AdminCloud
 from worker.cli.keystone.loader import QUOTE
 
@@ -161,25 +165,25 @@ def connect(cloud: AdminCloud, seconds: float = _SECONDS) -> tuple[Session, Acce
 
     The certificate is verified even with `verify: false`, as K-ORC will verify it.
     """
-    plugin = _auth_plugin(cloud)
+    plugin = auth_plugin(cloud.auth_url, cloud.auth)
     url = cloud.auth_url
     session = Session(plugin, verify=cloud.ca_file or True, timeout=seconds)
     session.session.mount("https://", VerifyingAdapter())
     try:
         return session, cast(AccessInfoV3, plugin.get_access(session))
     except exceptions.SSLError as error:
-        if any(code in _innermost_error_text(error) for code in ("WRONG_VERSION_NUMBER", "record layer failure")):
+        if any(code in innermost_error_text(error) for code in ("WRONG_VERSION_NUMBER", "record layer failure")):
             raise CommandError(f"{url} did not respond with TLS: check the URL's scheme and port") from None
         advice = _STORED_CA if cloud.from_secret else _NAME_CA
         raise CommandError(
-            f"the certificate of {url} is not trusted ({_innermost_error_text(error)}): {advice}"
+            f"the certificate of {url} is not trusted ({innermost_error_text(error)}): {advice}"
         ) from None
     except exceptions.ConnectionError as error:
-        raise KeystoneUnreachable(f"Keystone at {url} is unreachable: {_innermost_error_text(error)}") from None
+        raise KeystoneUnreachable(f"Keystone at {url} is unreachable: {innermost_error_text(error)}") from None
     except exceptions.MissingAuthMethods:
         raise CommandError("Keystone requires a second factor for this user: use an application credential") from None
     except exceptions.HttpError as error:
-        if _is_keystones_refusal(error):
+        if is_keystones_refusal(error):
             raise LoginRejected(
                 f"Keystone at {url} rejected the credential: {_advice_after_rejection(cloud, error)}"
             ) from None
@@ -188,17 +192,6 @@ def connect(cloud: AdminCloud, seconds: float = _SECONDS) -> tuple[Session, Acce
         ) from None
     except (exceptions.ClientException, KeyError):
         raise CommandError(f"authentication at {url} returned no token: check the Keystone URL") from None
-
-
-def _is_keystones_refusal(error: exceptions.HttpError) -> bool:
-    """True for a 401, or the 404 for an unknown application credential, with the body of Keystone's errors."""
-    try:
-        body = error.response.json()["error"] if error.response is not None else {}
-        is_keystones = body["code"] == error.http_status and "title" in body
-        names_credential = "application credential" in str(body["message"]).lower()
-    except (ValueError, LookupError, TypeError):
-        return False
-    return is_keystones and (error.http_status == 401 or (error.http_status == 404 and names_credential))
 
 
 def _advice_after_rejection(cloud: AdminCloud, refusal: exceptions.HttpError) -> str:
@@ -230,22 +223,6 @@ def _message_of(refusal: exceptions.HttpError, cloud: AdminCloud) -> str:
         if secret := cloud.auth.get(key):
             message = message.replace(secret, "…")
     return message[:_LONGEST_MESSAGE]
-
-
-def _auth_plugin(cloud: AdminCloud) -> v3.Auth:
-    auth: dict[str, Any] = dict(cloud.auth)
-    if cloud.has_password:
-        return v3.Password(cloud.auth_url, **auth)
-    # Omit the project, because an application credential is bound to one and Keystone rejects an explicit scope.
-    unscoped = {key: value for key, value in auth.items() if not key.startswith(("project_", "password"))}
-    return v3.ApplicationCredential(cloud.auth_url, **unscoped)
-
-
-def _innermost_error_text(error: BaseException) -> str:
-    """Returns the text of the innermost error. The outer ones repeat the URL and name Python's objects."""
-    while inner := error.__cause__ or error.__context__:
-        error = inner
-    return str(getattr(error, "verify_message", "") or getattr(error, "strerror", "") or error)
 
 
 def _region(cloud: AdminCloud, token: AccessInfoV3) -> str:
