@@ -130,6 +130,18 @@ class UsersNotRevoked(OpenBaoError):
     """OpenBao cannot drop a role's users because their database does not respond."""
 
 
+class OpenStackError(Exception):
+    """A request to Keystone or another OpenStack service has failed. `status` is the service's HTTP status, or 0."""
+
+    def __init__(self, text: str, status: int = 0) -> None:
+        super().__init__(text)
+        self.status = status
+
+
+class CredentialRejected(OpenStackError):
+    """Keystone has rejected the admin credential."""
+
+
 @contextmanager
 def error_context(purpose: str, if_denied: str = "") -> Iterator[None]:
     """Puts the purpose, if any, before the text of a `ClusterError` raised in the block.

@@ -1,4 +1,4 @@
-"""The span of a request to an API server or to OpenBao, which follows OpenTelemetry's HTTP client conventions."""
+"""The span of a request to an API server, OpenBao or OpenStack, in OpenTelemetry's HTTP client conventions."""
 
 from __future__ import annotations
 

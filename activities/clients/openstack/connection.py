@@ -1,0 +1,134 @@
+"""The blocking requests to Keystone, Nova, Cinder and Neutron.
+
+No request follows a redirect or uses the catalog, so the password and the token reach only the given URLs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
+from datetime import datetime
+from typing import Any, NamedTuple
+from urllib.parse import quote
+
+import requests
+import yaml
+from keystoneauth1 import exceptions
+from keystoneauth1.session import Session
+from opentelemetry import trace
+from yarl import URL
+
+from activities.clients import proxies
+from activities.clients.errors import CredentialRejected, OpenStackError
+from activities.clients.keyfile import anonymous_file
+from activities.clients.openstack import authentication
+from activities.clients.spans import request_span
+from workflows.api.documents import LimitedLoader
+
+_LOGIN_SECONDS = 60
+"""Longer than a step waits, so that a slow Keystone's rejection is still recorded."""
+_LONGEST_QUOTE = 500
+
+_tracer = trace.get_tracer("c5c3.openstack")
+
+
+class _QuotaAPI(NamedTuple):
+    path: str
+    envelope: str
+    headers: Mapping[str, str]
+
+
+_APIS = {
+    # Before 2.57, Nova accepts obsolete keys such as floating_ips, which limit nothing.
+    "compute": _QuotaAPI("os-quota-sets", "quota_set", {"OpenStack-API-Version": "compute 2.57"}),
+    "volume": _QuotaAPI("os-quota-sets", "quota_set", {}),
+    "network": _QuotaAPI("v2.0/quotas", "quota", {}),
+}
+
+
+def log_in(clouds_yaml: str, cloud_name: str, authority: str) -> tuple[str, datetime]:
+    """Returns a token and its expiry. Raises `CredentialRejected`, or `OpenStackError` for any other failure."""
+    auth_url, auth = _parse_cloud(clouds_yaml, cloud_name)
+    with _session(auth_url, authority, _LOGIN_SECONDS) as session:
+        try:
+            access = authentication.auth_plugin(auth_url, auth).get_access(session)
+            return str(access.auth_token), access.expires  # type: ignore[return-value]
+        except exceptions.MissingAuthMethods:
+            raise CredentialRejected("Keystone requires a second factor for the admin user") from None
+        except exceptions.HttpError as error:
+            # Any 401 counts, because a proxy may have replaced the body of Keystone's response.
+            if error.http_status == 401 or authentication.is_keystones_refusal(error):
+                raise CredentialRejected("Keystone rejected the admin credential") from None
+            raise OpenStackError(f"Keystone at {auth_url} returned HTTP {error.http_status}") from None
+        except (exceptions.InvalidResponse, LookupError, TypeError, ValueError):
+            raise OpenStackError(f"Keystone at {auth_url} returned no token") from None
+
+
+def put_quotas(
+    token: str, authority: str, service: str, base_url: str, project_id: str, limits: Mapping[str, int], seconds: float
+) -> Mapping[str, Any]:
+    """Sets these limits, and returns all limits that the service then reports. Raises `OpenStackError`."""
+    api = _APIS[service]
+    root = base_url.rstrip("/").removesuffix("/v2.0") if service == "network" else base_url.rstrip("/")
+    url = f"{root}/{api.path}/{quote(project_id, safe='')}"
+    headers = {**api.headers, "Accept": "application/json", "X-Auth-Token": token}
+    with request_span(_tracer, "PUT", api.path, url, {}) as span, _session(base_url, authority, seconds) as session:
+        response = session.put(url, json={api.envelope: dict(limits)}, headers=headers, raise_exc=False, log=False)
+        status = response.status_code
+        span.set_attribute("http.response.status_code", status)
+        body = _json_object(response)
+        if status != 200:
+            detail = " ".join(_error_message(body).replace(token, "…").split())[:_LONGEST_QUOTE]
+            raise OpenStackError(f"{base_url} returned HTTP {status}" + (f': "{detail}"' if detail else ""), status)
+        if not isinstance(reported := body.get(api.envelope), dict):
+            raise OpenStackError(f"{base_url} returned no quotas, so it may not be the URL of this service")
+        return reported
+
+
+@contextmanager
+def _session(url: str, authority: str, seconds: float) -> Iterator[Session]:
+    """Yields a session that trusts only `authority`, or the public CAs if that is empty."""
+    with anonymous_file(authority.encode()) as ca_file, closing(requests.Session()) as transport:
+        transport.trust_env = False
+        transport.mount("https://", authentication.VerifyingAdapter())
+        try:
+            if proxy := proxies.for_server(URL(url)):
+                transport.proxies = {"all": str(proxy)}
+            yield Session(session=transport, verify=ca_file if authority else True, timeout=seconds, redirect=False)
+        except exceptions.SSLError as error:
+            cause = authentication.innermost_error_text(error)
+            raise OpenStackError(f"{url} cannot be verified with the ControlPlane's CA ({cause})") from None
+        except (exceptions.ClientException, OSError, ValueError) as error:
+            raise OpenStackError(f"{url} is unreachable ({authentication.innermost_error_text(error)})") from None
+
+
+def _parse_cloud(clouds_yaml: str, cloud_name: str) -> tuple[str, dict[str, str]]:
+    """Returns Keystone's URL and the credential's fields. The parser's error is dropped, because it may quote them."""
+    try:
+        cloud = yaml.load(clouds_yaml, LimitedLoader)["clouds"][cloud_name]
+        given = {key: str(value) for key, value in cloud["auth"].items() if value not in (None, "")}
+        auth = {key: given[key] for key in authentication.AUTH_FIELDS if key in given}
+        auth_url = auth.pop("auth_url").rstrip("/").removesuffix("/v3")
+    except (yaml.YAMLError, AttributeError, LookupError, TypeError, ValueError):
+        raise OpenStackError(f"K-ORC's credential Secret has no usable cloud {cloud_name!r}") from None
+    # K-ORC also accepts one domain for both the user and the project.
+    for owner, name in (("user", "username"), ("project", "project_name")):
+        if name in auth and not {f"{owner}_domain_name", f"{owner}_domain_id"} & auth.keys():
+            auth |= {f"{owner}_{key}": given[key] for key in ("domain_name", "domain_id") if key in given}
+    return f"{auth_url}/v3", auth | authentication.default_domains(auth, cloud)
+
+
+def _json_object(response: requests.Response) -> dict[str, Any]:
+    try:
+        body = response.json()
+    except (ValueError, RecursionError):
+        return {}
+    return body if isinstance(body, dict) else {}
+
+
+def _error_message(body: Mapping[str, Any]) -> str:
+    """Returns the message of an error such as `{"badRequest": {"message": …}}`. The outer key varies."""
+    for fault in body.values():
+        if isinstance(fault, dict) and isinstance(message := fault.get("message"), str):
+            return message
+    return ""
