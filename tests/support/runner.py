@@ -20,6 +20,7 @@ _Removal = Callable[[StepInput], Coroutine[Any, Any, RemovalOutcome]]
 
 class Runner(StepRunner):
     provision_project: _Step
+    set_quotas: _Step
     provision_catalog: _Step
     provision_account: _Step
     publish_account: _Step
@@ -37,8 +38,9 @@ class Runner(StepRunner):
         vars(self).update(self.activities)
 
     def __getstate__(self) -> dict[str, Any]:
-        """Omits the activities. They are closures over this runner, so a copy defines its own."""
-        return {name: value for name, value in vars(self).items() if name not in ("activities", *self.activities)}
+        """Omits the activities, which are closures over this runner, and the threads. A copy has its own."""
+        omitted = ("activities", "openstack", *self.activities)
+        return {name: value for name, value in vars(self).items() if name not in omitted}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         super().__init__(state["clusters"], state["openbao"], state["registry"], FUNCTIONS, state["options"])

@@ -81,9 +81,13 @@ class PlaneViews:
         needs_entry = kind.consent(ref, plane.key, with_namespace_lists(plane, (), allowed)) is not None
         if entry is None or not needs_entry:
             return [shared]
-        if kind.plane is not None and kind.plane.reads_roles:
-            return [shared, entry.model_dump()]
-        return [shared, entry.model_dump(exclude={"allowed_roles", "allowed_groups"})]
+        unread = {"quotas"}
+        if kind.plane is None or not kind.plane.reads_roles:
+            unread |= {"allowed_roles", "allowed_groups"}
+        facts = [shared, entry.model_dump(exclude=unread)]
+        if kind.plane is not None and kind.plane.sets_quotas and (quotas := entry.quotas.by_service):
+            return [*facts, quotas, plane.spec.quota_endpoints.model_dump(include=set(quotas))]
+        return facts
 
 
 def _shared(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -> object:
@@ -94,7 +98,8 @@ def _shared(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -
     """
     if kind.plane is None:
         return None
-    spec: dict[str, Any] = plane.spec.model_dump()
+    # The URLs for quotas count only for the orders that have quotas.
+    spec: dict[str, Any] = plane.spec.model_dump(exclude={"quota_endpoints"})
     # Drop the other services, because they only affect which namespaces are allowed, which is compared separately.
     spec["services"] = {"keystone": spec["services"]["keystone"]}
     ignored = kind.plane.ignores

@@ -199,6 +199,13 @@ QuotaValues = dict[str, dict[str, int]]
 """Limits by service and key, such as `{"compute": {"cores": 100}}`."""
 
 
+def describe_quotas(values: QuotaValues) -> str:
+    """Lists the limits in the form that `plane assign --quota` takes, such as `compute.cores=100`."""
+    return ", ".join(
+        f"{service}.{key}={value}" for service, limits in values.items() for key, value in sorted(limits.items())
+    )
+
+
 class Quotas(Model):
     """The limits for each project that an order creates, by the keys of Nova, Cinder and Neutron. -1 is unlimited."""
 
@@ -233,6 +240,7 @@ class NamespaceAssignment(Model):
     quotas: Quotas = Quotas()
 
     @property
+    @replayed
     def place(self) -> tuple[str, str]:
         """The assigned namespace and its cluster's name, which is "" for the management cluster."""
         return self.namespace, self.target_cluster_ref.name

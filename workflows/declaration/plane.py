@@ -43,6 +43,7 @@ class PlaneRequirements:
     ignores      dotted paths in `ControlPlaneSpec` that the kind never reads. An edit of any other field reconciles it
     remote_only  paths that only the orders outside Keystone's cluster read
     reads_roles  the kind reads `allowedRoles` of its namespace's entry
+    sets_quotas  the kind reads `quotas` of its namespace's entry, and `quotaEndpoints` for them
     secrets      the Secrets that the plane names and the kind reads
     follows      other objects that the plane names, by kind. A change of their status reconciles the kind's orders
     nested       the names of the Secrets in the spec of a followed object, by its kind. They are followed too
@@ -54,6 +55,7 @@ class PlaneRequirements:
     ignores: tuple[str, ...] = ()
     remote_only: tuple[str, ...] = ()
     reads_roles: bool = False
+    sets_quotas: bool = False
     secrets: Callable[[ControlPlane], Iterable[Location]] = lambda _plane: ()
     follows: Mapping[Kind, Callable[[ControlPlane], Iterable[Location]]] = field(default_factory=dict)
     nested: Mapping[Kind, Callable[[Mapping[str, Any]], Iterable[str]]] = field(default_factory=dict)

@@ -1,10 +1,11 @@
-"""KeystoneProject's condition and its reasons (the CRD reference lists them)."""
+"""KeystoneProject's conditions and their reasons (the CRD reference lists them)."""
 
 from __future__ import annotations
 
 from workflows.keystone import child
 
 PROJECT_READY = "ProjectReady"
+QUOTAS_READY = "QuotasReady"
 
 PROVISIONED = "ProjectProvisioned"
 COLLISION = "ProjectCollision"
@@ -13,3 +14,9 @@ PROBING = child.PROBING
 WAITING = "WaitingForProject"
 FAILED = "ProjectFailed"
 ERROR = "ProjectError"
+
+QUOTAS_SET = "QuotasSet"
+ENDPOINT_MISSING = "QuotaEndpointMissing"
+QUOTAS_REFUSED = "QuotasRefused"
+QUOTAS_IGNORED = "QuotasIgnored"
+QUOTAS_ERROR = "QuotasError"

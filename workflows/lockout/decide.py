@@ -106,8 +106,8 @@ class TenantOrder:
 
     @property
     def own_conditions(self) -> list[Condition]:
-        """Returns the conditions that the kind declares, without `Ready`, which sums them up."""
-        types = self.kind.condition_types
+        """Returns the kind's conditions that concern access. `Ready` sums them up, and quotas grant none."""
+        types = [condition.type for condition in self.kind.conditions if not condition.on_request]
         return [condition for condition in self.conditions if condition.type in types and condition.type != READY]
 
     @property

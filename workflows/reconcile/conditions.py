@@ -69,12 +69,14 @@ def compute_status_patch(
     note: str,
     now: datetime,
     reason: str = NOT_ALL_READY,
+    removed: Mapping[str, str] | None = None,
 ) -> dict[str, Any] | None:
     """Returns the JSON merge patch for `status`, or None if nothing changes.
 
-    types   the kind's sub-conditions, in order; a condition without a verdict is kept
-    note    a message for `Ready` about a pause, an error, a teardown or its `first_cause`; it makes `Ready` False
-    reason  the reason of `Ready` if it is False
+    types    the kind's sub-conditions, in order; a condition without a verdict is kept
+    note     a message for `Ready` about a pause, an error, a teardown or its `first_cause`; it makes `Ready` False
+    reason   the reason of `Ready` if it is False
+    removed  the types of the conditions to remove, each with a status field that is removed too
 
     `lastTransitionTime` changes only when a condition's status flips. Foreign conditions are kept. A kind whose only
     condition is `Ready` decides its reason itself.
@@ -87,10 +89,11 @@ def compute_status_patch(
     # False.
     if note or READY not in decided:
         decided[READY] = ready_verdict(types, status_of, note, reason)
-    updated = dict(stored)
+    removed = removed or {}
+    updated = {type_: condition for type_, condition in stored.items() if type_ not in removed}
     for verdict in decided.values():
         updated[verdict.type] = _condition(stored.get(verdict.type), verdict, generation, now)
-    wanted: dict[str, Any] = {"observedGeneration": generation, **fields}
+    wanted: dict[str, Any] = {"observedGeneration": generation, **fields, **dict.fromkeys(removed.values())}
     patch = {key: _replacement_patch(live.get(key), value) for key, value in wanted.items() if live.get(key) != value}
     if list(updated.values()) != list(stored.values()):
         # The Reason column of `kubectl get -o wide` shows the first False condition. `Ready` comes last so that the

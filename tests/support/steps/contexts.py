@@ -25,7 +25,7 @@ def context(kind: Kind = KEYSTONE_PROJECT, **order: Any) -> StepContext:
     server = FakeApiServer()
     given = inputs(**order).model_copy(update={"ref": ORDER.model_copy(update={"kind": kind.kind})})
     guard = SimpleNamespace(check=AsyncMock(), check_order=AsyncMock(), left=15.0, extends_deadline=False)
-    return StepContext(REGISTRY[kind.kind], given, Clusters(server, "clusters"), server, None, None, guard)
+    return StepContext(REGISTRY[kind.kind], given, Clusters(server, "clusters"), server, None, None, None, guard)
 
 
 def with_order(ctx: StepContext, **fields: Any) -> StepContext:

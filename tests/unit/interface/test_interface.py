@@ -7,6 +7,9 @@ from pathlib import Path
 from tests.support.upgrades.installing import PREVIOUS
 from tests.unit.interface.interface import interface
 
+NEW_TYPES = {("activity", "set_quotas")}
+"""The types that the previous release lacks. `docs/upgrades.md` says how to stop using each before a rollback."""
+
 
 def test_everything_in_a_released_interface_still_exists() -> None:
     files = Path(__file__).with_name("releases").glob("*.txt")
@@ -15,11 +18,11 @@ def test_everything_in_a_released_interface_still_exists() -> None:
     assert sorted(released - interface()) == []
 
 
-def test_the_previous_release_knows_every_activity_type_and_workflow_type() -> None:
+def test_the_previous_release_knows_every_activity_type_and_workflow_type_but_the_listed_ones() -> None:
     """After a rollback its workers get our open runs. tests/e2e/outages/test_upgrade.py has them replay those."""
     known = (Path(__file__).with_name("releases") / f"{PREVIOUS}.txt").read_text().splitlines()
 
     def types(lines):
         return {tuple(line.split()[:2]) for line in lines if line.startswith(("activity ", "workflow "))}
 
-    assert types(interface()) == types(known)
+    assert types(interface()) == types(known) | NEW_TYPES

@@ -18,6 +18,7 @@ from workflows.run.schedule import ReconcileResult
 COMPOSED_BY_WORKFLOWS = {
     "declaration/sequence.py": ["{} {}"],
     "delivery/backup.py": ["There is nothing to deliver while {} reads {}."],
+    "keystoneproject/quotas.py": ["The quotas are set once ProjectReady is True."],
     "keystoneservice/declared_blocks.py": ["The order declares no {}."],
     "mariadbdatabase/kind.py": ["There is no credential to deliver while DatabaseReady reads {}."],
     "reconcile/conditions.py": [
@@ -59,6 +60,7 @@ READ_BACK_FROM_A_STATUS = {
 """A decision searches the status for these, and an earlier release may have written that status."""
 SUMMARIES = {
     "provision_project": "provision project for {order}",
+    "set_quotas": "set quotas for {order}",
     "provision_catalog": "provision the catalog of {order}",
     "provision_account": "provision the account of {order}",
     "provision_account_credential": "provision the application credential of {order}",

@@ -19,6 +19,7 @@ from worker.cli.orders import Order, age, format_time_with_distance
 from worker.cli.rotations import CredentialDates, describe_expiry
 from worker.cli.show import Row, styled
 from workflows.api.kinds import CONTROL_PLANE
+from workflows.api.plane_spec import describe_quotas
 from workflows.reconcile.conditions import NOT_ALL_READY, READY
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import DELETING
@@ -77,6 +78,8 @@ def _print_head(out: Console, explained: ExplainReport, order: Order) -> None:
         show.paragraph(out, f"credential: {_describe_credential(credential)}")
         if credential.expiring and credential.expires:
             show.paragraph(out, _expiry_warning(credential.expires, order), "yellow")
+    if quotas := order.status.get("quotas"):
+        show.paragraph(out, f"quotas: {describe_quotas(quotas)}")
     for workload in explained.stale_workloads:
         show.paragraph(out, f"{workload.message}.", "yellow")
         show.paragraph(out, f"-> {workload.remedy}", "bold")

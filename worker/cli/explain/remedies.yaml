@@ -210,6 +210,50 @@
             on it to see what it is waiting for. If the deletion was a mistake and the listed orders are not being
             deleted, you can undo it.
           see: how-to/deletions.md#undo-a-blocked-deletion
+    - conditions: [QuotasReady]
+      reasons:
+        QuotasSet:
+          meaning: >-
+            True: each service has confirmed the quotas of the ControlPlane's namespace assignment. An administrator may
+            have changed them since.
+        WaitingForProject:
+          meaning: The quotas cannot be set or checked yet, because `ProjectReady` is not True.
+          who: platform
+          help: Look up the reason of the `ProjectReady` condition.
+        QuotaEndpointMissing:
+          meaning: The ControlPlane has quotas for a service, but no URL for it in `spec.quotaEndpoints`.
+          who: platform
+          help: >-
+            Run the command in the message, which takes the URL from the catalog. If a GitOps tool manages the
+            ControlPlane, add the URL to its source.
+          in_message: true
+        QuotasRefused:
+          meaning: >-
+            A service rejected the quotas, usually because it does not know a key, or because the project already uses
+            more than a value. None of that service's listed values were set.
+          who: platform
+          help: >-
+            Correct the key or the value in the ControlPlane's namespace assignment, or ask the team to reduce its
+            usage. For HTTP 403, check that the service's policy lets the ControlPlane's admin update quotas. The
+            request is retried at least every ten minutes, and the project remains usable.
+          see: how-to/quotas.md#troubleshooting
+        QuotasIgnored:
+          meaning: A service accepted the request, but reports other values. Nova does this if it uses unified limits.
+          who: platform
+          help: >-
+            Remove these keys from the ControlPlane's namespace assignment. With unified limits, set the project's
+            limits in Keystone instead. The project remains usable.
+          see: how-to/quotas.md#troubleshooting
+        QuotasError:
+          meaning: >-
+            The worker could not reach a service or log in to Keystone, a Kubernetes API request failed, or the order is
+            paused.
+          who: platform
+          help: >-
+            Check that the URL in the message is correct and that the service is running. The worker's NetworkPolicy
+            must allow its port in the chart value `networkPolicy.openStackPorts`. The request is retried automatically,
+            and the project remains usable. To retry now, run `c5c3-orders resync {order}`.
+          see: how-to/quotas.md#troubleshooting
 
 - kinds: [KeystoneUser]
   tables:

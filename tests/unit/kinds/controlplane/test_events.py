@@ -33,6 +33,9 @@ SERVED = "project service database far role user"
         ("spec.namespaceAssignments.2.namespace", "tea-*", ""),
         ("spec.namespaceAssignments.1.namespace", "team-c", "far user"),
         ("spec.namespaceAssignments.0.allowedRoles", ["member"], "role"),
+        ("spec.namespaceAssignments.0.quotas", {"compute": {"cores": 1}}, "project"),
+        ("spec.namespaceAssignments.1.quotas", {"compute": {"cores": 1}}, ""),
+        ("spec.quotaEndpoints", {"compute": "https://nova.example.org/v2.1"}, ""),
         ("spec.korc.serviceRegistrations.allowedNamespaces", ["team-b", "team-a"], "unlisted"),
         ("spec.services", {"glance": {"namespace": {"name": "team-b"}}}, "unlisted"),
         ("spec.services", {"keystone": {"publicEndpoint": "https://keystone.example.org/v3"}}, "user"),
@@ -81,6 +84,22 @@ def test_only_the_first_assignment_of_a_namespace_affects_its_orders() -> None:
     assert not house.changed()
     planes.on_event("MODIFIED", with_roles(3, "member", "reader"))
     assert {ref.name for ref in house.changed()} == {"role"}
+
+
+def test_url_for_quotas_signals_only_the_projects_that_have_quotas_in_that_service() -> None:
+    house = House()
+    planes = house.handler(CONTROL_PLANE)
+    planes.listed([plane(generation=1)])
+    house.handler(KEYSTONE_PROJECT).listed([order("project")])
+    house.handler(KEYSTONE_USER).listed([order("user")])
+    urls = {}
+    for generation, (service, signalled) in enumerate([("network", 1), ("volume", 0), ("compute", 1)], start=2):
+        edited = plane(generation=generation)
+        urls = {**urls, service: "https://example.org"}
+        entry = {"namespace": "team-a", "quotas": {"compute": {"cores": 1}}}
+        edited["spec"] |= {"namespaceAssignments": [entry], "quotaEndpoints": urls}
+        planes.on_event("MODIFIED", edited)
+        assert [ref.name for ref in house.changed()] == ["project"] * signalled
 
 
 def external(name: str = "cp", mode: str = "External", **meta: object) -> Object:

@@ -345,6 +345,12 @@ def test_undo_excuses_only_the_fault_from_before_the_lockout() -> None:
     assert phase_of_undo(tenant_order(), tenant_order("False")) is LockoutPhase.RESTORING
 
 
+def test_undo_does_not_wait_for_quotas() -> None:
+    order = tenant_order()
+    failing = Condition(type="QuotasReady", status="False", reason="QuotasError", observed_generation=1)
+    assert phase_of_undo(order, replace(order, conditions=(*order.conditions, failing))) is LockoutPhase.RESTORED
+
+
 def test_undo_gives_an_order_time_to_recover_from_an_earlier_fault() -> None:
     waiting = tenant_order("False", "Waiting")
     assert phase_of_undo(waiting, waiting, age=0) is LockoutPhase.RESTORING

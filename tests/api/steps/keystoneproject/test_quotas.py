@@ -1,0 +1,376 @@
+"""A project's quotas, with fakes of K-ORC and of the OpenStack services."""
+
+from __future__ import annotations
+
+import json
+import logging
+from base64 import b64encode
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from temporalio.exceptions import ApplicationError
+
+from deploy.local.authority import authority
+from tests.support.fakes import openstack
+from tests.support.fakes.keystone import ADMIN_CREDENTIAL
+from tests.support.runner import Runner
+from tests.support.world import TARGET, run
+from workflows.api.controlplane import PAUSED
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, SECRET
+from workflows.keystoneproject.quotas import RECORD
+from workflows.reconcile.payloads import MOVED, PollInput
+from workflows.reconcile.times import rfc3339
+
+pytestmark = pytest.mark.usefixtures("short_lingering")
+
+ALL = {"compute": {"cores": 100}, "volume": {"gigabytes": 500}, "network": {"floatingip": 2}}
+
+
+@pytest.fixture
+async def cloud(world, tmp_path):
+    with openstack.serving(tmp_path) as fake:
+        await world.plane(quotaEndpoints=fake.urls)
+        await store_credential(world, fake.clouds_yaml(), fake.ca)
+        yield fake
+
+
+async def store_credential(world, clouds_yaml, ca):
+    data = {key: b64encode(text.encode()).decode() for key, text in (("clouds.yaml", clouds_yaml), ("cacert", ca))}
+    await world.admin.patch(SECRET, world.plane_ns, "cp-admin-password-cloud", {"data": data})
+
+
+async def edit_plane(world, **spec):
+    await world.admin.patch(CONTROL_PLANE, world.plane_ns, "cp", {"spec": spec})
+
+
+async def assign(world, quotas, cluster="", **fields):
+    (entry,) = world.entries(cluster)
+    await edit_plane(world, namespaceAssignments=[{**entry, "quotas": quotas, **fields}])
+
+
+async def status(world, ref):
+    return (await world.live(ref))["status"]
+
+
+async def reconciled(world, ref):
+    """Reconciles once, and returns `QuotasReady`."""
+    await world.reconcile(ref)
+    return (await world.conditions(ref)).get("QuotasReady")
+
+
+async def record(world, ref):
+    child = await world.admin.get(KORC_PROJECT, world.plane_ns, world.project_of(ref))
+    return json.loads((child["metadata"].get("annotations") or {}).get(RECORD, "null"))
+
+
+async def with_quotas(world, cloud, quotas=ALL):
+    """Returns a Ready order and its project's ID. The requests so far are forgotten."""
+    await assign(world, quotas)
+    ref = await world.ready()
+    cloud.puts.clear()
+    return ref, (await status(world, ref))["projectID"]
+
+
+async def test_new_project_has_its_quotas_in_the_first_status_that_reports_it(world, cloud):
+    await assign(world, ALL)
+    ref = await world.order()
+    assert (await reconciled(world, ref))["reason"] == "WaitingForProject"
+    assert cloud.paths == []
+    async with world.korc.playing():
+        await world.reconcile_until(ref, "ProjectProvisioned")
+
+    found = await status(world, ref)
+    assert [(each["type"], each["reason"]) for each in found["conditions"]] == [
+        ("ProjectReady", "ProjectProvisioned"),
+        ("QuotasReady", "QuotasSet"),
+        ("Ready", "AllReady"),
+    ]
+    assert sorted(cloud.puts) == sorted((service, found["projectID"], limits) for service, limits in ALL.items())
+    assert found["quotas"] == ALL
+    assert await record(world, ref) == {"projectID": found["projectID"], "quotas": ALL}
+    assert not any(path.startswith("/tenant") for path in cloud.paths)
+
+
+async def test_application_credential_sets_quotas_too(world, cloud):
+    await store_credential(world, cloud.clouds_yaml(ADMIN_CREDENTIAL, project_name="admin"), cloud.ca)
+    ref, _ = await with_quotas(world, cloud)
+    assert (await status(world, ref))["quotas"] == ALL
+
+
+@pytest.mark.parametrize("quotas", [{}, {"compute": {}}, {"nova": {"cores": 1}}])
+async def test_order_without_quotas_has_no_condition_and_sends_nothing(world, cloud, quotas):
+    ref, _ = await with_quotas(world, cloud, quotas)
+    assert list(await world.conditions(ref)) == ["ProjectReady", "Ready"]
+    assert "quotas" not in await status(world, ref)
+    assert cloud.paths == []
+
+
+async def test_existing_project_is_never_affected(world, cloud):
+    ref = await world.order("shared")
+    await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"spec": {"existing": True}})
+    id_ = world.keystone.add("Project", "shared", domainID="default")
+    await assign(world, ALL, allowedProjects=[{"name": "shared", "domainName": "Default", "id": id_}])
+    async with world.korc.playing():
+        await world.reconcile_until(ref, "ProjectProvisioned")
+    assert list(await world.conditions(ref)) == ["ProjectReady", "Ready"]
+    assert cloud.paths == []
+
+
+async def test_edit_sends_only_the_changed_keys_and_a_manual_change_stays(world, cloud):
+    ref, project = await with_quotas(world, cloud)
+    cloud.limits["compute", project]["cores"] = 7
+    world.use(Runner(world.clusters))
+    async with world.korc.playing():
+        await world.reconcile(ref, resync=True)
+    assert cloud.puts == []
+
+    await assign(world, {**ALL, "compute": {"cores": 100, "ram": -1}})
+    assert (await reconciled(world, ref))["status"] == "True"
+    assert cloud.puts == [("compute", project, {"ram": -1})]
+    assert cloud.limits["compute", project] == {"cores": 7, "ram": -1}
+
+
+@pytest.mark.parametrize("kept", [{"volume": ALL["volume"]}, {}])
+async def test_removed_key_stays_in_openstack_and_is_sent_again_if_it_returns(world, cloud, kept):
+    ref, project = await with_quotas(world, cloud)
+    await assign(world, kept)
+    assert bool(await reconciled(world, ref)) == bool(kept)
+    assert (await status(world, ref)).get("quotas", {}) == kept
+    assert (await world.conditions(ref))["Ready"]["status"] == "True"
+    assert cloud.puts == []
+
+    await assign(world, {**kept, "compute": ALL["compute"]})
+    await world.reconcile(ref)
+    assert cloud.puts == [("compute", project, {"cores": 100})]
+
+
+async def test_removing_rejected_quotas_makes_the_order_ready(world, cloud):
+    ref, _ = await with_quotas(world, cloud, {"compute": {"coers": 1}})
+    assert (await world.conditions(ref))["Ready"]["status"] == "False"
+    await assign(world, {})
+    assert await reconciled(world, ref) is None
+    assert (await world.conditions(ref))["Ready"]["status"] == "True"
+
+
+@pytest.mark.parametrize("text", ["not JSON", json.dumps({"projectID": "another", "quotas": ALL})])
+async def test_record_that_is_unreadable_or_about_another_project_confirms_nothing(world, cloud, text):
+    ref, project = await with_quotas(world, cloud)
+    change = {"metadata": {"annotations": {RECORD: text}}}
+    await world.admin.patch(KORC_PROJECT, world.plane_ns, world.project_of(ref), change)
+    await world.reconcile(ref)
+    assert len(cloud.puts) == 3
+    assert await record(world, ref) == {"projectID": project, "quotas": ALL}
+
+
+async def test_forged_status_neither_confirms_a_value_nor_selects_a_project(world, cloud):
+    ref = await world.ready(cluster=TARGET)
+    project = (await status(world, ref))["projectID"]
+    forged = {"status": {"projectID": "f" * 32, "quotas": ALL}}
+    await world.target.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, forged, sub="status")
+    await assign(world, ALL, TARGET)
+
+    (verdict,) = (await run(world.steps.set_quotas, await world.inputs(ref))).verdicts
+    assert (verdict.reason, cloud.paths) == ("WaitingForProject", [])
+    await world.target.patch(
+        KEYSTONE_PROJECT, ref.namespace, ref.name, {"status": {"projectID": project}}, sub="status"
+    )
+    await world.reconcile(ref)
+    assert [id_ for _, id_, _ in cloud.puts] == [project] * 3
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"metadata": {"labels": {"c5c3.io/keystoneproject-namespace": "another"}}},
+        {"spec": {"managementPolicy": "unmanaged"}},
+        None,
+    ],
+    ids=["foreign", "import", "deleted"],
+)
+async def test_project_that_changes_hands_between_the_steps_gets_no_quotas(world, cloud, change, monkeypatch):
+    ref = await world.ready()
+    await assign(world, ALL)
+    inputs = await world.inputs(ref)
+    live = await world.admin.get(KORC_PROJECT, world.plane_ns, world.project_of(ref))
+    for part, fields in (change or {"metadata": {"deletionTimestamp": "2020-01-01T00:00:00Z"}}).items():
+        live[part] |= fields
+    read = world.clusters.management.get
+
+    async def get(kind, *where, **options):
+        return live if kind == KORC_PROJECT else await read(kind, *where, **options)
+
+    monkeypatch.setattr(world.clusters.management, "get", get)
+    (verdict,) = (await run(world.steps.set_quotas, inputs)).verdicts
+    assert (verdict.reason, cloud.paths) == ("WaitingForProject", [])
+
+
+@pytest.mark.parametrize(
+    ("limits", "reason", "text"),
+    [
+        ({"compute": {"coers": 1}}, "QuotasRefused", "Nova rejected compute.coers=1: "),
+        ({"compute": {"floating_ips": 1}}, "QuotasRefused", "Unknown quota resource 'floating_ips'"),
+        ({"network": {"network": 1}}, "QuotasRefused", "Neutron rejected network.network=1: "),
+        ({"network": {"force": 1}}, "QuotasIgnored", "Neutron accepted network.force=1 but did not apply it"),
+    ],
+)
+async def test_failure_names_service_and_key_and_does_not_stop_the_other_services(world, cloud, limits, reason, text):
+    cloud.usage["network", "network"] = 2
+    ref, _ = await with_quotas(world, cloud, {**limits, "volume": ALL["volume"]})
+    conditions = await world.conditions(ref)
+    assert conditions["QuotasReady"]["reason"] == reason
+    assert text in conditions["QuotasReady"]["message"]
+    assert text in conditions["Ready"]["message"]
+    assert conditions["ProjectReady"]["status"] == "True"
+    assert (await status(world, ref))["quotas"] == {"volume": ALL["volume"]}
+
+
+async def test_first_applicable_reason_is_reported_with_every_problem(world, cloud):
+    cloud.unified_limits = True
+    cloud.answers["volume"] = 503, b"<html>request 4711</html>", {}
+    cloud.answers["network"] = 403, {"NeutronError": {"message": "Disallowed by policy"}}, {}
+    await edit_plane(world, quotaEndpoints={"network": None})
+    ref, _ = await with_quotas(world, cloud)
+    missing = (await world.conditions(ref))["QuotasReady"]
+    assert missing["reason"] == "QuotaEndpointMissing"
+    command = f"`c5c3-orders plane assign {world.plane_ns}/cp {world.order_ns} --quota network.floatingip=2`"
+    assert command in missing["message"]
+    assert "Nova accepted compute.cores=100" in missing["message"]
+    assert missing["message"].endswith(f"volume.gigabytes=500 in Cinder: {cloud.urls['volume']} returned HTTP 503.")
+
+    await edit_plane(world, quotaEndpoints=cloud.urls)
+    assert (await reconciled(world, ref))["reason"] == "QuotasRefused"
+    del cloud.answers["network"]
+    assert (await reconciled(world, ref))["reason"] == "QuotasIgnored"
+    cloud.unified_limits = False
+    assert (await reconciled(world, ref))["reason"] == "QuotasError"
+    del cloud.answers["volume"]
+    assert (await reconciled(world, ref))["reason"] == "QuotasSet"
+
+
+async def test_command_for_a_missing_url_edits_the_prefix_and_does_not_override_it(world, cloud):
+    prefix = f"{world.order_ns.partition('-')[0]}-*"
+    await edit_plane(world, quotaEndpoints=None)
+    await assign(world, {"volume": {"gigabytes_fast ssd": 1}}, TARGET, namespace=prefix)
+    ref = await world.ready(cluster=TARGET)
+    message = (await world.conditions(ref))["QuotasReady"]["message"]
+    assert f"'{prefix}@{TARGET}' --quota 'volume.gigabytes_fast ssd=1'`" in message
+    assert cloud.paths == []
+    poll = PollInput(ref=ref, generation=1, verdicts=world.verdicts[ref], every=600)
+    assert not await run(world.orders._needs_reconcile, poll)
+
+
+async def test_rejected_edit_keeps_the_previous_value_in_the_status(world, cloud):
+    ref, _ = await with_quotas(world, cloud)
+    cloud.usage["compute", "cores"] = 50
+    await assign(world, {**ALL, "compute": {"cores": 10}})
+    assert (await reconciled(world, ref))["reason"] == "QuotasRefused"
+    assert (await status(world, ref))["quotas"] == ALL
+
+
+@pytest.mark.parametrize("is_killed", [False, True], ids=["lost response", "killed worker"])
+async def test_reverted_edit_is_sent_if_the_edit_may_have_been_applied(world, cloud, is_killed, monkeypatch):
+    ref, project = await with_quotas(world, cloud)
+    await assign(world, {**ALL, "compute": {"cores": 10}})
+    if is_killed:
+        send = world.steps.openstack.set_quotas
+
+        async def send_and_die(*request):
+            await send(*request)
+            raise ApplicationError("killed", non_retryable=True)
+
+        monkeypatch.setattr(world.steps.openstack, "set_quotas", send_and_die)
+    else:
+        cloud.lost.add("compute")
+    await world.reconcile(ref, raising=False)
+    assert cloud.limits["compute", project] == {"cores": 10}
+
+    monkeypatch.undo()
+    cloud.lost.clear()
+    await assign(world, ALL)
+    assert (await reconciled(world, ref))["reason"] == "QuotasSet"
+    assert cloud.limits["compute", project] == {"cores": 100}
+
+
+@pytest.mark.parametrize(("lasted", "pause"), [(0, 10), (400, 200), (86400, 600), (-86400, 10)])
+async def test_pause_before_a_retry_grows_to_ten_minutes(world, cloud, lasted, pause):
+    ref, _ = await with_quotas(world, cloud, {"compute": {"coers": 1}})
+    inputs = await world.inputs(ref)
+    began = datetime.now(UTC)
+    failing = {"type": "QuotasReady", "status": "False"}
+    failing["lastTransitionTime"] = rfc3339(began - timedelta(seconds=lasted))
+    (verdict,) = (await run(world.steps.set_quotas, inputs.with_status({"conditions": [failing]}))).verdicts
+    elapsed = (datetime.now(UTC) - began).total_seconds()
+    assert pause - 1 <= (verdict.until - began).total_seconds() <= pause + 2 * elapsed + 1
+    assert verdict.requeue_after is None
+
+
+async def test_read_only_check_paused_order_and_teardown_contact_no_service(world, cloud):
+    ref = await world.ready()
+    await assign(world, ALL)
+    checked = await world.steps.check(await world.inputs(ref))
+    assert [verdict.status for verdict in checked.outcome.verdicts] == [True, False]
+    await world.annotate(ref, PAUSED, "true")
+    assert "paused" in (await reconciled(world, ref))["message"]
+    await world.annotate(ref, PAUSED, None)
+    await world.removed(ref)
+    assert cloud.paths == []
+
+
+async def test_step_sends_nothing_once_its_namespace_is_unassigned(world, cloud):
+    ref = await world.ready()
+    await assign(world, ALL)
+    inputs = await world.inputs(ref)
+    await world.assign()
+    with pytest.raises(ApplicationError) as error:
+        await run(world.steps.set_quotas, inputs)
+    assert (error.value.type, cloud.paths) == (MOVED, [])
+
+
+async def test_rejected_order_waits_for_its_project_and_a_frozen_one_has_no_quotas(world, cloud):
+    ref, _ = await with_quotas(world, cloud)
+    await world.credential(False)
+    assert (await reconciled(world, ref))["reason"] == "WaitingForProject"
+    assert (await status(world, ref))["quotas"] == ALL
+    await world.assign()
+    assert await reconciled(world, ref) is None
+    assert "quotas" not in await status(world, ref)
+
+    await world.credential(True)
+    await assign(world, ALL)
+    assert (await reconciled(world, ref))["reason"] == "QuotasSet"
+    assert ((await status(world, ref))["quotas"], cloud.puts) == (ALL, [])
+
+
+async def test_rejected_password_is_tried_once_until_the_credential_changes(world, cloud, caplog):
+    caplog.set_level(logging.DEBUG)
+    refs = [await world.ready(f"project-{number}") for number in range(3)]
+    old = cloud.password
+    cloud.change_password("the new password")
+    await assign(world, ALL)
+    for ref in refs * 2:
+        assert "Keystone rejected the admin credential" in (await reconciled(world, ref))["message"]
+    assert cloud.failed_logins == 1
+
+    await store_credential(world, cloud.clouds_yaml(password=cloud.password), cloud.ca)
+    for ref in refs:
+        assert (await reconciled(world, ref))["reason"] == "QuotasSet"
+    assert cloud.logins == 2
+    assert not any(secret in caplog.text for secret in (old, cloud.password, *cloud.tokens))
+
+
+async def test_new_transition_of_the_planes_condition_permits_another_attempt(world, cloud):
+    old, cloud.password = cloud.password, "locked"
+    ref, _ = await with_quotas(world, cloud)
+    cloud.password = old
+    assert (await reconciled(world, ref))["reason"] == "QuotasError"
+    plane = await world.admin.get(CONTROL_PLANE, world.plane_ns, "cp")
+    again = {**plane["status"]["conditions"][0], "lastTransitionTime": "2099-01-01T00:00:00Z"}
+    await world.admin.patch(CONTROL_PLANE, world.plane_ns, "cp", {"status": {"conditions": [again]}}, sub="status")
+    assert (await reconciled(world, ref))["reason"] == "QuotasSet"
+
+
+async def test_servers_are_verified_with_the_planes_ca(world, cloud, tmp_path):
+    await store_credential(world, cloud.clouds_yaml(), authority(tmp_path, "another").certificate.read_text())
+    ref, _ = await with_quotas(world, cloud)
+    assert "cannot be verified with the ControlPlane's CA" in (await world.conditions(ref))["QuotasReady"]["message"]
+    assert cloud.paths == []
