@@ -192,6 +192,7 @@ PROVE = (
         "outages",
         (
             *_files("e2e/tools", "six_services", "deployment_tools", "audit"),
+            "e2e/outages/test_quotas.py",
             "e2e/outages/test_nova.py",
             "e2e/outages/test_same_prefix.py",
             *_files("e2e/outages", "slow_requests", "replicated_mariadb", "broker_tls", "audit", "keystone_rules"),

@@ -10,11 +10,13 @@ from functools import partial
 import pytest
 
 from deploy.local import kube
+from tests.support.stack.previews import restoring_assignments, set_assignments
 from tests.support.stack.services import KORC, account, catalog
-from tests.support.stack.stage import Stage, unique, until
+from tests.support.stack.stage import Stage, condition, unique, until
 from tests.support.upgrades.installing import (
     CHECKOUT,
     EARLIER,
+    PREVIOUS,
     RELEASE_0_2,
     RELEASE_0_3,
     RELEASE_0_4,
@@ -33,6 +35,26 @@ pytestmark = pytest.mark.timeout(1800)
 @pytest.mark.parametrize("commit", [RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6])
 async def test_orders_are_served_unchanged_after_an_upgrade_and_a_rollback(real_stack, tmp_path, commit):
     await upgrade_and_roll_back(real_stack, commit, tmp_path)
+
+
+async def test_project_that_had_quotas_is_reconciled_after_a_rollback_to_0_7(real_stack, tmp_path, tenants):
+    """0.7.0 cannot replay a history with `set_quotas`, so the run has to restart."""
+    project = tenants().project
+    async with installed(real_stack, PREVIOUS, tmp_path) as release:
+        await project.place()
+        await project.is_ready()
+        await install(real_stack, CHECKOUT)
+        async with restoring_assignments(real_stack) as entries:
+            await set_assignments(real_stack, [{**entry, "quotas": {"compute": {"cores": 1}}} for entry in entries])
+            await project.reads("QuotasReady", "QuotaEndpointMissing")
+        await until(project.live, lambda live: not condition(live, "QuotasReady"))
+
+        await install(real_stack, release)
+        await project.edit(description="Edited after the rollback")
+        find = partial(real_stack.keystone.projects, name=project.name)
+        await until(find, lambda rows: rows[0]["description"] == "Edited after the rollback", 300)
+        await project.delete()
+        await project.gone()
 
 
 async def test_orders_survive_an_upgrade_from_0_2_and_a_rollback_that_drops_their_new_fields(real_stack, tmp_path):
