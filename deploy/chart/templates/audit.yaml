@@ -86,7 +86,7 @@ spec:
             {{- with .Values.audit.extraVolumes }}{{ toYaml . | nindent 12 }}{{ end }}
 {{- if .Values.networkPolicy.enabled }}
 ---
-# Only the audit reaches Keystone. The policy c5c3-orders opens the other ports.
+# Lets the audit reach Keystone. The policy c5c3-orders opens the other ports.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

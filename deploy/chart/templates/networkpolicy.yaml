@@ -49,4 +49,25 @@ spec:
         {{- range $ports | uniq }}
         - {port: {{ . }}, protocol: TCP}
         {{- end }}
+{{- with $policy.openStackPorts }}
+---
+# Lets the worker log in to Keystone, and set quotas in Nova, Cinder and Neutron.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: c5c3-orders-openstack
+  namespace: {{ $.Release.Namespace | quote }}
+  labels:
+    {{- include "c5c3.labels" $ | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "c5c3.selector" (dict "name" (ternary "standalone" "worker" (not $.Values.temporal.address))) | nindent 6 }}
+  policyTypes: [Egress]
+  egress:
+    - ports:
+        {{- range . }}
+        - {port: {{ int . }}, protocol: TCP}
+        {{- end }}
+{{- end }}
 {{- end }}

@@ -59,7 +59,12 @@ EVERYTHING: Object = {
         "affinity": {"nodeAffinity": {}},
         "priorityClassName": "system-cluster-critical",
     },
-    "networkPolicy": {"dnsPorts": [5353], "extraEgressPorts": [3128], "metricsFrom": [{"podSelector": {}}]},
+    "networkPolicy": {
+        "dnsPorts": [5353],
+        "openStackPorts": [5000, 8774],
+        "extraEgressPorts": [3128],
+        "metricsFrom": [{"podSelector": {}}],
+    },
     "monitoring": {
         "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
         "prometheusRule": {"enabled": True, "runbookUrl": "https://docs.example/runbook.html"},
