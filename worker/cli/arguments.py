@@ -38,6 +38,11 @@ _PLANE_ALIASES = ("plane", "planes")
 """Our own names for the kind ControlPlane. kubectl does not have them."""
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
 
+QUOTA_SERVICES = ("compute", "volume", "network")
+"""The fields of the model `Quotas`, which takes long to import."""
+UNLIMITED = -1
+_QUOTA_SYNONYMS = {"nova": "compute", "cinder": "volume", "block-storage": "volume", "neutron": "network"}
+
 
 class OrderName(NamedTuple):
     """An order from the arguments. `cluster` is empty for the management cluster."""
@@ -97,19 +102,35 @@ class ProjectName(NamedTuple):
         return f"{self.name!r} in domain {self.domain!r}"
 
 
+class Quota(NamedTuple):
+    """One limit of one service. `plane unassign` ignores the limit."""
+
+    service: str
+    key: str
+    limit: int = UNLIMITED
+
+    @property
+    def name(self) -> str:
+        return f"{self.service}.{self.key}"
+
+    def __str__(self) -> str:
+        return f"{self.name}={self.limit}"
+
+
 class Assignment(NamedTuple):
-    """A namespace that may order, and the roles, groups and existing projects that its orders may name."""
+    """A namespace that may order, the roles, groups and existing projects that its orders may name, and its quotas."""
 
     namespace: str
     cluster: str
     roles: tuple[str, ...]
     groups: tuple[GroupName, ...] = ()
     projects: tuple[ProjectName, ...] = ()
+    quotas: tuple[Quota, ...] = ()
 
     @property
     def has_parts(self) -> bool:
-        """True if it names roles, groups or projects. `plane unassign` then removes those, and not the namespace."""
-        return bool(self.roles or self.groups or self.projects)
+        """True if it names roles, groups, projects or quotas. `plane unassign` then removes only those."""
+        return bool(self.roles or self.groups or self.projects or self.quotas)
 
 
 class WaitGoal(NamedTuple):
@@ -322,6 +343,12 @@ def project_id(text: str) -> str:
     if not re.fullmatch("[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}", text):
         raise click.BadParameter(f"{text!r} is not a lowercase UUID. K-ORC does not support other ID formats.")
     return text
+
+
+def similar_quota_service(text: str) -> str:
+    """Returns the service that was probably meant, such as `volume` for `cinder` or `volumes`, or an empty string."""
+    near = difflib.get_close_matches(text.lower(), [*QUOTA_SERVICES, *_QUOTA_SYNONYMS], 1, 0.7)
+    return _QUOTA_SYNONYMS.get(near[0], near[0]) if near else ""
 
 
 def duration(text: str) -> float:

@@ -12,10 +12,13 @@ import re
 import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, closing, suppress
+from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
+from keystoneauth1.identity import v3
 from keystoneauth1.session import Session
+from pydantic import Field
 
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
@@ -27,7 +30,7 @@ from worker.cli.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.keystone import login, stored_credential
 from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError
 from worker.cli.names import join_truncated, qualified_namespace
-from worker.cli.plane import live, projects, roles
+from worker.cli.plane import live, projects, quota_endpoints, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, Change, EditEffect
 from workflows.api import probed_login
 from workflows.api.controlplane import MOST_NAMESPACES, ControlPlane
@@ -41,8 +44,8 @@ _KEYSTONE_SECONDS = 5
 _TOO_MANY = re.compile(r"(namespaceAssignments|allowedNamespaces): Too many: \d+: must have at most (\d+) item")
 _PREFIX_REJECTED = re.compile(r'namespaceAssignments\[\d+\]\.namespace: Invalid value: "([^"]+-\*)"')
 _COBALTCORES_LIMIT = 32
-_OUR_FIELDS = {"allowedGroups": "group", "allowedProjects": "project"}
-"""The fields of an entry that CobaltCore's definition lacks, each with the noun for its items."""
+_OUR_FIELDS = {"allowedGroups": "allow a group", "allowedProjects": "allow a project", "quotas": "manage quotas"}
+"""The fields of an entry that CobaltCore's definition lacks, each with its purpose."""
 _EXPIRE = (
     "Their credentials expire: a database password within 48 hours, and an application credential by default within"
     " 31 days."
@@ -51,12 +54,16 @@ _REVOKE = "To revoke access, see docs/how-to/take-access-away.md"
 
 
 class EditResult(Model):
-    """The result of a command. `changed` is False if the plane already was as requested."""
+    """The result of a command. `changed` is False if the plane already was as requested.
+
+    quota_endpoints  the URLs that the command has added, by service
+    """
 
     plane: str
     changed: bool
     dry_run: bool
     changes: tuple[Change, ...]
+    quota_endpoints: dict[str, str] = Field(default_factory=dict)
 
 
 class _EditTarget(NamedTuple):
@@ -89,8 +96,11 @@ def run(
     if output in show.DATA:
         show.print_data(edited, output)
     else:
-        for change in edited.changes:
-            print(sanitize_line(change.message) + (" (dry run)" if dry_run else ""), flush=True)
+        lines = [change.message for change in edited.changes]
+        for service, url in edited.quota_endpoints.items():
+            lines.append(f"ControlPlane {edited.plane}: set quotaEndpoints.{service} to {url}, from the catalog")
+        for line in lines:
+            print(sanitize_line(line) + (" (dry run)" if dry_run else ""), flush=True)
     for note in notes:
         print_stderr(note)
 
@@ -114,9 +124,22 @@ async def assign(
         consents.assign(complete, catalog_entries, ids_given=all(project.id for project in named))
         consents.allow_services(allow_services)
 
-    edited, plane = await _apply_edit(target, edit)
+    services = list(dict.fromkeys(quota.service for entry in entries for quota in entry.quotas))
+    if services:
+        # Try the edit first, so that a CRD without quotas stores no entry without them, and gets no advice on URLs.
+        await _apply_edit(target._replace(dry_run=True), edit)
+    missing = [service for service in services if not getattr(before.spec.quota_endpoints, service)]
+    read_catalog = partial(_read_catalog, target.management, before)
+    urls = await quota_endpoints.look_up(target.management, before, missing, read_catalog)
+
+    def edit_with_urls(consents: AssignmentEditor) -> None:
+        edit(consents)
+        consents.add_endpoints(urls)
+
+    edited, plane = await _apply_edit(target, edit_with_urls)
     notes = [*await _missing_places(target, edited), *_shared_projects(AssignmentEditor.of(plane), complete)]
     after = ControlPlane.model_validate(plane)
+    notes += quota_endpoints.plaintext_warnings(after, services)
     for change in edited.changes:
         if change.effect is EditEffect.ASSIGNED and is_prefix(change.namespace):
             notes += await prefixes.notes(await target.clients.clusters(), after, change.namespace, change.cluster)
@@ -129,17 +152,24 @@ async def assign(
 async def unassign(
     target: _EditTarget, *, entries: Sequence[Assignment], withdraw_services: Sequence[str], fall_back_to_prefix: bool
 ) -> tuple[EditResult, list[str]]:
+    with_quotas = [Assignment(each.namespace, each.cluster, (), quotas=each.quotas) for each in entries if each.quotas]
+
     def edit(consents: AssignmentEditor) -> None:
         consents.unassign(entries)
         consents.withdraw_services(withdraw_services)
         if not fall_back_to_prefix and (still_allowed := consents.left_under_prefix(entries)):
             has_edits = any(change.effect is not EditEffect.NONE for change in consents.changes)
             option = ". To let the prefix apply, add --fall-back-to-prefix" if has_edits else ""
-            raise CommandError(
-                f"nothing was changed, because {'; '.join(still_allowed)}. To cut off a namespace, use"
-                f" `c5c3-orders revoke`. To restrict it, assign it with fewer roles{option}"
-            )
+            advice = "To cut off a namespace, use `c5c3-orders revoke`. To restrict it, assign it with fewer roles"
+            if with_quotas:
+                advice = "Remove the quota from the prefix, or assign the namespace with its own roles and quotas"
+            raise CommandError(f"nothing was changed, because {'; '.join(still_allowed)}. {advice}{option}")
 
+    if with_quotas and not AssignmentEditor.of(await _read(target)).uses("quotas"):
+        # Either no quota was ever set, or the CRD has dropped those of a manifest. Trying to set them shows which.
+        await _apply_edit(
+            target._replace(dry_run=True), lambda consents: consents.assign(filter(consents.has_entry, with_quotas))
+        )
     edited, plane = await _apply_edit(target, edit)
     # Skip entries for target clusters, because KeystoneServices exist only on the management cluster.
     namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.has_parts)]
@@ -167,20 +197,33 @@ async def _apply_edit(target: _EditTarget, edit: Callable[[AssignmentEditor], No
                 # The pause is random, so that commands that have collided do not collide again.
                 await asyncio.sleep(random.uniform(0, 0.05 * (attempt + 1)))
                 continue
-        for field, noun in _OUR_FIELDS.items():
-            if consents.uses(field) and not AssignmentEditor.of(plane).uses(field):
-                rest = "" if target.dry_run else " Any other changes were saved."
-                raise CommandError(
-                    f"cannot allow a {noun}, because the installed ControlPlane CRD drops {field}. The CRD from this"
-                    f" release of c5c3-orders has that field, but CobaltCore's does not.{rest}"
-                )
-        if AssignmentEditor.of(plane) != consents:
+        stored = AssignmentEditor.of(plane)
+        for field, purpose in _OUR_FIELDS.items():
+            if consents.uses(field) and not stored.uses(field):
+                raise _dropped_field_error(target, field, purpose)
+        if consents.endpoints and not stored.endpoints:
+            raise _dropped_field_error(target, "quotaEndpoints", _OUR_FIELDS["quotas"])
+        if stored != consents:
             raise CommandError(
                 f"the cluster did not store the change to {key}: the ControlPlane CRD may lack the field"
             )
-        edited = EditResult(plane=key, changed=bool(spec), dry_run=target.dry_run, changes=tuple(consents.changes))
+        edited = EditResult(
+            plane=key,
+            changed=bool(spec),
+            dry_run=target.dry_run,
+            changes=tuple(consents.changes),
+            quota_endpoints=spec.get("quotaEndpoints", {}),
+        )
         return edited, plane
     raise CommandError(f"ControlPlane {key} keeps being modified by other clients, so nothing was changed: try again")
+
+
+def _dropped_field_error(target: _EditTarget, field: str, purpose: str) -> CommandError:
+    rest = "" if target.dry_run else " Any other changes were saved."
+    return CommandError(
+        f"cannot {purpose}, because the installed ControlPlane CRD drops {field}. The CRD from this release of"
+        f" c5c3-orders has that field, but CobaltCore's does not.{rest}"
+    )
 
 
 async def _patch(target: _EditTarget, plane: Object, spec: Object) -> Object:
@@ -248,6 +291,13 @@ async def _find_projects(management: Cluster, plane: ControlPlane, named: Sequen
             raise CommandError(f"cannot look up the project in Keystone, so specify --project-id: {error}") from None
         print_stderr(f"warning: the project ID was not checked in Keystone: {error}")
         return wanted
+
+
+async def _read_catalog(management: Cluster, plane: ControlPlane) -> quota_endpoints.Catalog:
+    """Returns the catalog in the admin's token, where Keystone has filled in the admin's project ID."""
+    async with _keystone_session(management, plane) as (session, _):
+        token = await asyncio.to_thread(cast(v3.Auth, session.auth).get_access, session)
+    return token.service_catalog.catalog or ()
 
 
 @asynccontextmanager
@@ -324,6 +374,11 @@ def _consequence_notes(edited: EditResult) -> list[str]:
         notes.append(
             "The order for a removed project is frozen, as are the orders that refer to it. Their roles remain until"
             f" these orders are deleted. Their application credentials are not rotated, so they can expire. {_REVOKE}"
+        )
+    if removed := list(dict.fromkeys(name for change in edited.changes for name in change.removed_quotas)):
+        notes.append(
+            f"These quotas no longer apply: {', '.join(removed)}. Existing projects keep their current limits in"
+            " OpenStack, and new projects get the cloud's defaults."
         )
     return notes
 

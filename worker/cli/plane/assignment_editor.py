@@ -1,9 +1,9 @@
-"""Edits a plane's two lists of namespaces. Entries stay plain dicts, so that unknown fields survive."""
+"""Edits a plane's lists of namespaces and its quota URLs. Entries stay plain dicts, so that unknown fields survive."""
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field
 from enum import Enum
@@ -12,6 +12,7 @@ from typing import Any
 from worker.cli.arguments import Assignment, GroupName, ProjectName
 from worker.cli.errors import CommandError
 from worker.cli.names import qualified_namespace
+from worker.cli.plane import quotas
 from workflows.api.controlplane import DEFAULT_DOMAIN
 from workflows.api.meta import Model
 from workflows.api.prefixes import matching_entry_names
@@ -35,6 +36,7 @@ class Change(Model):
     """The result for one namespace. `cluster` is empty for the management cluster, and `message` is for people.
 
     removed_projects  the ids of the existing projects that it may no longer use
+    removed_quotas    the quotas that no longer apply to it, each as SERVICE.KEY
     """
 
     namespace: str
@@ -43,6 +45,7 @@ class Change(Model):
     removed_roles: tuple[str, ...] = ()
     removed_groups: tuple[str, ...] = ()
     removed_projects: tuple[str, ...] = ()
+    removed_quotas: tuple[str, ...] = ()
     message: str
 
 
@@ -54,6 +57,7 @@ class AssignmentEditor:
     services   its `allowedNamespaces` for KeystoneServices
     domain     its domain, which is also that of a group or project without one
     namespace  its own namespace
+    endpoints  its `quotaEndpoints`
     changes    what each edit has done so far
     """
 
@@ -61,6 +65,7 @@ class AssignmentEditor:
     services: list[str]
     domain: str = DEFAULT_DOMAIN
     namespace: str = field(default="", compare=False)
+    endpoints: dict[str, Any] = field(default_factory=dict)
     changes: list[Change] = field(default_factory=list, compare=False)
 
     @classmethod
@@ -71,7 +76,8 @@ class AssignmentEditor:
         admin = (spec.get("korc") or {}).get("adminCredential") or {}
         services = list(registrations.get("allowedNamespaces") or [])
         namespace = plane.get("metadata", {}).get("namespace", "")
-        return cls(entries, services, admin.get("domainName") or DEFAULT_DOMAIN, namespace)
+        endpoints = dict(spec.get("quotaEndpoints") or {})
+        return cls(entries, services, admin.get("domainName") or DEFAULT_DOMAIN, namespace, endpoints)
 
     @property
     def assignments(self) -> list[Assignment]:
@@ -81,6 +87,9 @@ class AssignmentEditor:
         """Returns the entry that applies to the namespace, which may be that of a prefix."""
         names = matching_entry_names(namespace, self.namespace)
         return next(filter(None, (self._first_matching_entry(Assignment(name, cluster, ())) for name in names)), None)
+
+    def has_entry(self, assignment: Assignment) -> bool:
+        return self._first_matching_entry(assignment) is not None
 
     def uses(self, field_name: str) -> bool:
         """True if an entry has a value in this field."""
@@ -92,13 +101,19 @@ class AssignmentEditor:
         return [_qualified_namespace(entry) for entry in entries]
 
     def patch_from(self, before: AssignmentEditor) -> dict[str, Any]:
-        """Returns the `spec` of a merge patch, with only the lists that differ from `before`."""
+        """Returns the `spec` of a merge patch, with only the fields that differ from `before`."""
         spec: dict[str, Any] = {}
         if self.entries != before.entries:
             spec["namespaceAssignments"] = self.entries
         if self.services != before.services:
             spec["korc"] = {"serviceRegistrations": {"allowedNamespaces": self.services}}
+        if added := {service: url for service, url in self.endpoints.items() if service not in before.endpoints}:
+            spec["quotaEndpoints"] = added
         return spec
+
+    def add_endpoints(self, urls: Mapping[str, str]) -> None:
+        """Adds the URLs of the services that have none yet."""
+        self.endpoints = {**urls, **self.endpoints}
 
     def assign(
         self, assignments: Iterable[Assignment], catalog_entries: bool | None = None, *, ids_given: bool = False
@@ -106,7 +121,7 @@ class AssignmentEditor:
         """Adds an entry for each assignment, or changes the existing entry.
 
         Roles, groups and `catalog_entries` that are given replace those of the entry. Those that are not given stay.
-        Projects are added, and need their domains and ids.
+        Projects are added, and need their domains and ids. Quotas are added or changed.
 
         ids_given  the user has named the projects' ids, so a project may replace another of the same name
         """
@@ -121,6 +136,7 @@ class AssignmentEditor:
                 if not ids_given:
                     _reject_same_name_project(assignment, _projects(entry), project)
                 _add_project(entry, project)
+            quotas.add(entry, assignment.quotas, _qualified_namespace(entry))
             if catalog_entries is not None and catalog_entries != entry.get("allowCatalogEntries", False):
                 entry["allowCatalogEntries"] = catalog_entries
             if before is None:
@@ -129,7 +145,7 @@ class AssignmentEditor:
                 self._replace(assignment, before, entry)
 
     def unassign(self, assignments: Sequence[Assignment]) -> None:
-        """Removes every entry of each namespace, or only the roles, groups and projects that are named."""
+        """Removes every entry of each namespace, or only the roles, groups, projects and quotas that are named."""
         whole = [assignment for assignment in assignments if not assignment.has_parts]
         in_part = [assignment for assignment in assignments if assignment.has_parts]
         for assignment in (*_merge_assignments(whole), *_merge_assignments(in_part)):
@@ -149,6 +165,7 @@ class AssignmentEditor:
                     entry["allowedGroups"] = [_group_fields(group) for group in kept]
                 for project in assignment.projects:
                     _remove_project(entry, project._replace(domain=project.domain or self.domain))
+                quotas.remove(entry, assignment.quotas)
                 self._replace(assignment, before, entry)
             else:
                 count = len(self.entries)
@@ -214,14 +231,13 @@ class AssignmentEditor:
         self.entries.append(entry)
         self._record_change(assignment, EditEffect.ASSIGNED, text, *self._removed_permissions(prefix or {}, entry))
 
-    def _removed_permissions(
-        self, before: Entry, entry: Entry
-    ) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
-        """Returns the roles, groups and project IDs that only `before` allows."""
+    def _removed_permissions(self, before: Entry, entry: Entry) -> tuple[tuple[str, ...], ...]:
+        """Returns the roles, groups, project IDs and quotas that only `before` has."""
         roles = tuple(role for role in _roles(before) if role not in _roles(entry))
         groups = tuple(map(str, self._groups_except(_allowed_groups(before), _allowed_groups(entry))))
         kept_ids = {project.id for project in _projects(entry)}
-        return roles, groups, tuple(project.id for project in _projects(before) if project.id not in kept_ids)
+        projects = tuple(project.id for project in _projects(before) if project.id not in kept_ids)
+        return roles, groups, projects, quotas.lost(before, entry)
 
     def _replace(self, assignment: Assignment, before: Entry, entry: Entry) -> None:
         """Puts `entry` in the place of `before`, and records the change.
@@ -265,6 +281,7 @@ class AssignmentEditor:
         removed_roles: tuple[str, ...] = (),
         removed_groups: tuple[str, ...] = (),
         removed_projects: tuple[str, ...] = (),
+        removed_quotas: tuple[str, ...] = (),
     ) -> None:
         change = Change(
             namespace=subject.namespace,
@@ -273,6 +290,7 @@ class AssignmentEditor:
             removed_roles=removed_roles,
             removed_groups=removed_groups,
             removed_projects=removed_projects,
+            removed_quotas=removed_quotas,
             message=f"{qualified_namespace(subject.namespace, subject.cluster)}: {text}",
         )
         self.changes.append(change)
@@ -287,7 +305,8 @@ def _merge_assignments(assignments: Iterable[Assignment]) -> list[Assignment]:
         roles = tuple(dict.fromkeys(earlier.roles + assignment.roles))
         groups = tuple(dict.fromkeys(earlier.groups + assignment.groups))
         projects = tuple(dict.fromkeys(earlier.projects + assignment.projects))
-        merged[key] = Assignment(*key, roles, groups, projects)
+        limits = tuple(dict.fromkeys(earlier.quotas + assignment.quotas))
+        merged[key] = Assignment(*key, roles, groups, projects, limits)
     return list(merged.values())
 
 
@@ -349,7 +368,7 @@ def _reject_same_name_project(assignment: Assignment, allowed: Iterable[ProjectN
 
 def _reject_addition_to_prefix(entry: Entry, prefix: Entry) -> None:
     """Raises CommandError if an apparent addition, such as `pr-17 --group ops`, would remove all roles."""
-    is_addition = _allowed_groups(entry) or _projects(entry) or entry.get("allowCatalogEntries")
+    is_addition = _allowed_groups(entry) or _projects(entry) or entry.get("allowCatalogEntries") or entry.get("quotas")
     if is_addition and _roles(prefix) and not _roles(entry):
         with_roles = shlex.quote(f"{_qualified_namespace(entry)}={','.join(_roles(prefix))}")
         raise CommandError(
@@ -387,6 +406,8 @@ def _describe_permissions(entry: Entry) -> str:
         rights.append(f"the projects {', '.join(f'{project} ({project.id})' for project in projects)}")
     if entry.get("allowCatalogEntries"):
         rights.append("catalog entries")
+    if limits := quotas.of_entry(entry):
+        rights.append(f"the quotas {', '.join(map(str, limits))}")
     return " and ".join(rights)
 
 

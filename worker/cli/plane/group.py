@@ -9,7 +9,8 @@ import click
 from click import Argument, Option, Parameter
 
 from worker.cli import arguments, verbs
-from worker.cli.arguments import Assignment, GroupName, ProjectName
+from worker.cli.arguments import Assignment, GroupName, ProjectName, Quota
+from worker.cli.plane import quotas
 
 _ENTRY = "NAMESPACE[@CLUSTER][=ROLE,...]"
 _NAMESPACE = Option(
@@ -77,7 +78,7 @@ def plane() -> None:
         Option(
             ["--keep-assigned"],
             is_flag=True,
-            help="Keep the live ControlPlane's namespace assignments, and its namespaces for KeystoneServices.",
+            help="Keep the live ControlPlane's namespace assignments, quotas, and namespaces for KeystoneServices.",
         ),
         Option(["--whole-cacert"], is_flag=True, help="Include the whole CA bundle, not just Keystone's CA."),
         Option(["--without-secret"], is_flag=True, help="Print only the ControlPlane, to store in Git."),
@@ -160,6 +161,14 @@ def _edit_command(name: str, *options: Parameter) -> Callable[[Callable[..., Non
         metavar="ID",
         help="The ID of --project. Default: looked up in Keystone.",
     ),
+    Option(
+        ["--quota", "quotas"],
+        type=quotas.parse_quota,
+        multiple=True,
+        metavar="SERVICE.KEY=LIMIT",
+        help="A quota for each project that the namespaces create. SERVICE is compute, volume or network, and -1 means"
+        " unlimited. Repeatable.",
+    ),
     _ALLOW_SERVICES,
     Option(
         ["--catalog-entries/--no-catalog-entries"],
@@ -174,11 +183,15 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
     Roles and groups that you specify replace those of an existing assignment, and are unchanged if you omit them.
     Projects are added to the assignment. If a project was renamed, assign it under its new name.
 
+    --quota adds or changes one quota, and keeps the others. If the ControlPlane has no URL for the service yet, the
+    command takes it from Keystone's catalog. The operator sends the admin's token to that URL.
+
     NAMESPACE can be a prefix, such as 'pr-*'. An entry with the exact name overrides it, as does a longer prefix.
 
     \b
     c5c3-orders plane assign my-cloud/mine books=member --group staff@corp
     c5c3-orders plane assign my-cloud/mine books --project books
+    c5c3-orders plane assign my-cloud/mine books --quota compute.cores=100
     c5c3-orders plane assign my-cloud/mine 'pr-*=member'
     """
     if not (given["entries"] or given["allow_services"]):
@@ -189,6 +202,7 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
     given["entries"] = _with_projects(
         given["entries"], given.pop("projects"), given.pop("project_domain"), given.pop("project_id")
     )
+    given["entries"] = _with_quotas(given["entries"], given.pop("quotas"))
     namespace, name = _parse_plane_name(name, namespace, given)
     from worker.cli.plane import assign
 
@@ -201,6 +215,13 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
     _project_option("An existing project to remove. The namespaces stay assigned. Repeatable."),
     _PROJECT_DOMAIN,
     Option(
+        ["--quota", "quotas"],
+        type=quotas.parse_quota_name,
+        multiple=True,
+        metavar="SERVICE.KEY",
+        help="A quota to remove. The namespaces stay assigned, and OpenStack keeps the current limit. Repeatable.",
+    ),
+    Option(
         ["--withdraw-services"],
         type=arguments.object_name,
         multiple=True,
@@ -210,9 +231,10 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
     Option(["--fall-back-to-prefix"], is_flag=True, help="Remove an entry even if a prefix then allows the namespace."),
 )
 def _unassign(name: str, namespace: str | None, **given: Any) -> None:
-    """Remove namespaces, or only the named roles, groups and projects, from a live ControlPlane.
+    """Remove namespaces, or only the named roles, groups, projects and quotas, from a live ControlPlane.
 
     The affected orders are frozen: they are no longer provisioned, rotated or repaired. Nothing is deleted or revoked.
+    Removing a quota freezes no order.
 
     \b
     c5c3-orders plane unassign mine -n my-cloud books
@@ -221,6 +243,7 @@ def _unassign(name: str, namespace: str | None, **given: Any) -> None:
         raise click.UsageError(f"Specify the ControlPlane, followed by {_ENTRY} or --withdraw-services NAMESPACE.")
     given["entries"] = _with_groups(given["entries"], given.pop("groups"))
     given["entries"] = _with_projects(given["entries"], given.pop("projects"), given.pop("project_domain"))
+    given["entries"] = _with_quotas(given["entries"], given.pop("quotas"))
     namespace, name = _parse_plane_name(name, namespace, given)
     from worker.cli.plane import assign
 
@@ -244,6 +267,13 @@ def _with_projects(
         raise click.UsageError("--project-id needs exactly one --project.")
     projects = tuple(ProjectName(name, domain or "", id_ or "") for name in names)
     return [entry._replace(projects=projects) for entry in entries]
+
+
+def _with_quotas(entries: Sequence[Assignment], named: tuple[Quota, ...]) -> list[Assignment]:
+    if named and not entries:
+        raise click.UsageError(f"--quota needs a {_ENTRY}.")
+    quotas.reject_contradictions(named)
+    return [entry._replace(quotas=named) for entry in entries]
 
 
 def _parse_plane_name(text: str, namespace_flag: str | None, given: dict[str, Any]) -> tuple[str, str]:

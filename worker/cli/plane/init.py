@@ -3,7 +3,7 @@
 K-ORC does not read that Secret, so a new credential is probed before it takes effect.
 
 Applying a plane replaces its list of assignments as a whole. So the command warns if the live plane has namespaces that
-the output lacks, and adds them with `--keep-assigned`.
+the output lacks, and adds them with `--keep-assigned`. The same applies to their quotas, and to `quotaEndpoints`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.login import RESTRICTED, UNRESTRICT, AdminIdentity
 from worker.cli.manifests import printing
 from worker.cli.names import join_truncated, qualified_namespace
-from worker.cli.plane import credential, roles
+from worker.cli.plane import credential, quotas, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, EditEffect
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
@@ -82,6 +82,8 @@ def manifests(
         plane["spec"]["korc"]["serviceRegistrations"] = {"allowedNamespaces": consents.services}
     if consents.entries:
         plane["spec"]["namespaceAssignments"] = consents.entries
+    if consents.endpoints:
+        plane["spec"]["quotaEndpoints"] = consents.endpoints
     if len(json.dumps(plane, separators=(",", ":"))) > _ANNOTATION_BYTES:
         print_stderr("warning: a ControlPlane of this size needs `kubectl apply --server-side --force-conflicts`")
     return printing.as_yaml([plane] if without_secret else [secret, plane])
@@ -178,6 +180,15 @@ def _build_assignments(
         )
     elif not (consents.entries or consents.services):
         print_stderr("warning: no namespace is assigned yet. Add --assign, or run `c5c3-orders plane assign` later")
+    with_quotas = [
+        each for each, entry in zip(before.assignments, before.entries, strict=True) if quotas.of_entry(entry)
+    ]
+    if with_quotas and not keep:
+        places = [qualified_namespace(each.namespace, each.cluster) for each in with_quotas]
+        print_stderr(
+            f"warning: applying this can remove the quotas of {join_truncated(places, _NAMED)}, so that new projects"
+            " get the cloud's defaults. Add --keep-assigned to keep these quotas"
+        )
     return consents
 
 

@@ -20,7 +20,7 @@ from worker.cli import prefixes
 from worker.cli.clients import describe_error, is_forbidden
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, catch_check_errors, fail, ok, skip, warn
 from worker.cli.doctor.orders import systems
-from worker.cli.doctor.plane import allowed_roles, broker_nodes, broker_users, brokers, spelling, stores
+from worker.cli.doctor.plane import allowed_roles, broker_nodes, broker_users, brokers, quotas, spelling, stores
 from worker.cli.doctor.plane.stores import AREA, not_ready
 from worker.cli.errors import CommandError
 from worker.cli.keystone import ca_bundle, login, stored_credential
@@ -65,6 +65,7 @@ async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
     results += map(allowed_roles.checks, planes)
     results += map(_unversioned_address, planes)
     results += map(spelling.checks, listed)
+    results += map(quotas.checks, listed)
     return [check for result in results for check in result]
 
 

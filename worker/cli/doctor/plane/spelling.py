@@ -15,6 +15,7 @@ from activities.clients.kube.cluster import Object
 from worker.cli.doctor.check import Check, warn
 from worker.cli.doctor.plane.stores import AREA
 from workflows.api.controlplane import ControlPlane
+from workflows.api.plane_spec import QuotaEndpoints, Quotas
 from workflows.controlplane import eligibility
 
 _SIMILARITY = 0.75
@@ -41,6 +42,9 @@ def _misspelled_fields(written: object, parsed: object, path: str) -> Iterator[t
         for item, parsed_item in zip(written, parsed, strict=False):
             yield from _misspelled_fields(item, parsed_item, f"{path}[]")
     if not isinstance(written, dict) or not isinstance(parsed, BaseModel):
+        return
+    if isinstance(parsed, Quotas | QuotaEndpoints):
+        # The check of quotas reports every unknown service, and not only a similar one.
         return
     attributes = {field.alias or name: name for name, field in type(parsed).model_fields.items()}
     unset = [name for name in attributes if name not in written]

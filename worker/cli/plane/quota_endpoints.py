@@ -1,0 +1,144 @@
+"""Takes the URLs for `spec.quotaEndpoints` from Keystone's catalog.
+
+The worker sends the admin's token to these URLs, so none may be an address that a tenant has chosen. A tenant does that
+with a KeystoneCatalogEntry. Ownership is read from K-ORC's Services in all namespaces, and not from the orders. Those
+objects are on the management cluster for every ControlPlane and target cluster, and they outlive a removed order.
+
+A service that a KeystoneService has registered is accepted, because its namespace may request any role anyway.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, NamedTuple
+
+from os_service_types import ServiceTypes
+
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster
+from worker.cli.errors import CommandError
+from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import KORC_SERVICE
+from workflows.keystone import ids, korc
+from workflows.reconcile.observed import parse_child
+
+Catalog = Sequence[dict[str, Any]]
+
+_OFFICIAL_TYPES = {"compute": "compute", "volume": "block-storage", "network": "network"}
+_ENTRY_SUFFIX = "-catalogentry-service"
+"""The end of the name of a KeystoneCatalogEntry's Service. Unlike a label, a name cannot be removed."""
+
+
+class _Endpoint(NamedTuple):
+    service_id: str
+    type: str
+    name: str
+    url: str
+
+
+async def look_up(
+    management: Cluster, plane: ControlPlane, services: Sequence[str], read_catalog: Callable[[], Awaitable[Catalog]]
+) -> dict[str, str]:
+    """Returns the URL of each service. Raises CommandError, with the command that sets the URLs manually."""
+    if not services:
+        return {}
+    try:
+        # List before and after, so that an entry that is created or deleted in the meantime is also found.
+        ordered = await _services_of_entries(management)
+        catalog = await read_catalog()
+        ordered += await _services_of_entries(management)
+    except (CommandError, ClusterError) as error:
+        raise _advice_to_set_manually(plane, dict.fromkeys(services, str(error))) from None
+
+    urls, problems = {}, {}
+    for service in services:
+        endpoints = _preferred_endpoints(catalog, plane, service)
+        if problem := _describe_problem(endpoints, ordered, plane, service):
+            problems[service] = problem
+        else:
+            urls[service] = endpoints[0].url
+    if problems:
+        raise _advice_to_set_manually(plane, problems)
+    return urls
+
+
+def plaintext_warnings(plane: ControlPlane, services: Sequence[str]) -> list[str]:
+    """Warns about each of these services that lacks TLS although Keystone has it."""
+    return [
+        f"warning: Keystone uses HTTPS, but the admin's token is sent unencrypted to {url}. To change that, edit"
+        f" spec.quotaEndpoints.{service}"
+        for service, url in plane.spec.quota_endpoints
+        if service in services and url.startswith("http:") and plane.auth_url.startswith("https:")
+    ]
+
+
+async def _services_of_entries(management: Cluster) -> list[Child]:
+    listed = (await management.list(KORC_SERVICE))["items"]
+    return [parse_child(KORC_SERVICE, raw) for raw in listed if raw["metadata"]["name"].endswith(_ENTRY_SUFFIX)]
+
+
+def _preferred_endpoints(catalog: Catalog, plane: ControlPlane, service: str) -> list[_Endpoint]:
+    """Returns the endpoints of the official type, or else those of the first alias that has any."""
+    usable = [
+        _Endpoint(row["id"], row["type"], row.get("name", ""), endpoint["url"])
+        for row in catalog
+        for endpoint in row.get("endpoints") or ()
+        if (endpoint.get("region_id"), endpoint.get("interface")) == (plane.region, plane.endpoint_type)
+    ]
+    if service == "volume":
+        # The type alone does not show the version: `volume` has been used for all three.
+        usable = [each for each in usable if each.type != "volumev2" and re.search("[^/]/v3(/|$)", each.url)]
+    for type_ in ServiceTypes().get_all_types(_OFFICIAL_TYPES[service]):
+        if endpoints := [each for each in usable if each.type == type_]:
+            return endpoints
+    return []
+
+
+def _describe_problem(
+    endpoints: Sequence[_Endpoint], ordered: Sequence[Child], plane: ControlPlane, service: str
+) -> str:
+    """Returns the reason why the URL of these endpoints cannot be used, or an empty string."""
+    if not endpoints:
+        version = " for API v3" if service == "volume" else ""
+        return (
+            f"the catalog has no {plane.endpoint_type} endpoint of type {_OFFICIAL_TYPES[service]!r}{version} in region"
+            f" {plane.region!r}"
+        )
+    for endpoint in endpoints:
+        if owner := next((child for child in ordered if _owns(child, endpoint)), None):
+            return (
+                f"the service {endpoint.name!r} of type {endpoint.type!r} belongs to a KeystoneCatalogEntry (K-ORC"
+                f" Service {owner.metadata.namespace}/{owner.metadata.name}), so a tenant can choose its address"
+            )
+    first, *others = dict.fromkeys(endpoint.url for endpoint in endpoints)
+    if others:
+        return f"the catalog has several URLs of type {endpoints[0].type!r}: {', '.join([first, *others])}"
+    if not re.fullmatch(r"https?://[^\s?#@]+", first):
+        return f"the URL of the service {endpoints[0].name!r} is not a plain HTTP or HTTPS URL"
+    return ""
+
+
+def _owns(child: Child, endpoint: _Endpoint) -> bool:
+    if endpoint.service_id in (child.status.id, ids.recorded_id(child)):
+        return True
+    # A restored child may have no ID yet. K-ORC then adopts the service that has its type and name.
+    declared = korc.declared_resource(child)
+    return (declared.get("type"), declared.get("name")) == (endpoint.type, endpoint.name)
+
+
+def _advice_to_set_manually(plane: ControlPlane, problems: dict[str, str]) -> CommandError:
+    # The CRD rejects the placeholder, so the command sends no token anywhere if it is pasted unchanged.
+    patch = json.dumps({"spec": {"quotaEndpoints": dict.fromkeys(problems, "URL")}}, separators=(",", ":"))
+    command = f"kubectl -n {plane.namespace} patch controlplane {plane.metadata.name} --type merge -p"
+    return CommandError(
+        f"nothing was changed, because no URL for {' and '.join(problems)} could be taken from the catalog:"
+        f" {'; '.join(dict.fromkeys(problems.values()))}",
+        more=[
+            "set the URL manually, and then repeat the command. Replace URL with an address that you trust with the"
+            f" admin's token: {command} {shlex.quote(patch)}"
+        ],
+    )
