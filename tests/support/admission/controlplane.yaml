@@ -100,6 +100,31 @@ create:
   - {case: an allowed project without an id, set: {spec.namespaceAssignments: [{namespace: a, allowedProjects: [{name: books, domainName: corp}]}]}, refused: Required value, field: "spec.namespaceAssignments[0].allowedProjects[0].id"}
   - {case: an allowed project without a domain, set: {spec.namespaceAssignments: [{namespace: a, allowedProjects: [{name: books, id: 0123456789abcdef0123456789abcdef}]}]}, refused: Required value, field: "spec.namespaceAssignments[0].allowedProjects[0].domainName"}
   - {case: an allowed project whose id is a name, set: {spec.namespaceAssignments: [{namespace: a, allowedProjects: [{name: books, domainName: corp, id: books}]}]}, refused: should match, field: "spec.namespaceAssignments[0].allowedProjects[0].id"}
+  - {case: quotas of all services, set: {spec.namespaceAssignments: [{namespace: a, quotas: {compute: {cores: 0, ram: -1}, volume: {"gigabytes_ssd.fast a=b": 2147483647}, network: {router: 1}}}]}, admitted: true}
+  - {case: quotas of a misspelled service, set: {spec.namespaceAssignments: [{namespace: a, quotas: {volumes: {gigabytes: 1}}}]}, admitted: true, reads: {spec.namespaceAssignments.0.quotas.volumes.gigabytes: 1}}
+  - {case: a compute quota below -1, set: {spec.namespaceAssignments: [{namespace: a, quotas: {compute: {a: -2}}}]}, refused: greater than or equal to -1, field: "spec.namespaceAssignments[0].quotas.compute.a"}
+  - {case: a compute quota above 32 bits, set: {spec.namespaceAssignments: [{namespace: a, quotas: {compute: {a: 2147483648}}}]}, refused: less than or equal to 2147483647, field: "spec.namespaceAssignments[0].quotas.compute.a"}
+  - {case: a compute quota with a unit, set: {spec.namespaceAssignments: [{namespace: a, quotas: {compute: {a: 100Gi}}}]}, refused: must be of type integer, field: "spec.namespaceAssignments[0].quotas.compute.a"}
+  - {case: 64 compute quotas, set: {spec.namespaceAssignments: [{namespace: a, quotas: {compute: !keys [64, 1]}}]}, admitted: true}
+  - {case: 65 compute quotas, set: {spec.namespaceAssignments: [{namespace: a, quotas: {compute: !keys [65, 1]}}]}, refused: must have at most 64 items, field: "spec.namespaceAssignments[0].quotas.compute"}
+  - {case: a volume quota below -1, set: {spec.namespaceAssignments: [{namespace: a, quotas: {volume: {a: -2}}}]}, refused: greater than or equal to -1, field: "spec.namespaceAssignments[0].quotas.volume.a"}
+  - {case: a volume quota above 32 bits, set: {spec.namespaceAssignments: [{namespace: a, quotas: {volume: {a: 2147483648}}}]}, refused: less than or equal to 2147483647, field: "spec.namespaceAssignments[0].quotas.volume.a"}
+  - {case: a volume quota with a unit, set: {spec.namespaceAssignments: [{namespace: a, quotas: {volume: {a: 100Gi}}}]}, refused: must be of type integer, field: "spec.namespaceAssignments[0].quotas.volume.a"}
+  - {case: 64 volume quotas, set: {spec.namespaceAssignments: [{namespace: a, quotas: {volume: !keys [64, 1]}}]}, admitted: true}
+  - {case: 65 volume quotas, set: {spec.namespaceAssignments: [{namespace: a, quotas: {volume: !keys [65, 1]}}]}, refused: must have at most 64 items, field: "spec.namespaceAssignments[0].quotas.volume"}
+  - {case: a network quota below -1, set: {spec.namespaceAssignments: [{namespace: a, quotas: {network: {a: -2}}}]}, refused: greater than or equal to -1, field: "spec.namespaceAssignments[0].quotas.network.a"}
+  - {case: a network quota above 32 bits, set: {spec.namespaceAssignments: [{namespace: a, quotas: {network: {a: 2147483648}}}]}, refused: less than or equal to 2147483647, field: "spec.namespaceAssignments[0].quotas.network.a"}
+  - {case: a network quota with a unit, set: {spec.namespaceAssignments: [{namespace: a, quotas: {network: {a: 100Gi}}}]}, refused: must be of type integer, field: "spec.namespaceAssignments[0].quotas.network.a"}
+  - {case: 64 network quotas, set: {spec.namespaceAssignments: [{namespace: a, quotas: {network: !keys [64, 1]}}]}, admitted: true}
+  - {case: 65 network quotas, set: {spec.namespaceAssignments: [{namespace: a, quotas: {network: !keys [65, 1]}}]}, refused: must have at most 64 items, field: "spec.namespaceAssignments[0].quotas.network"}
+  - {case: quota URLs of all services, set: {spec.quotaEndpoints: {compute: "https://nova:8774/v2.1", volume: "https://[fd00::1]/volume/v3/0123", network: "http://neutron:9696"}}, admitted: true}
+  - {case: a quota URL of a misspelled service, set: {spec.quotaEndpoints: {nova: "https://nova"}}, admitted: true, reads: {spec.quotaEndpoints.nova: "https://nova"}}
+  - {case: a compute URL that is a placeholder, set: {spec.quotaEndpoints: {compute: URL}}, refused: should match, field: spec.quotaEndpoints.compute}
+  - {case: a compute URL that is too long, set: {spec.quotaEndpoints: {compute: !times [2048, a, "https://"]}}, refused: Too long, field: spec.quotaEndpoints.compute}
+  - {case: a volume URL with a user, set: {spec.quotaEndpoints: {volume: "https://admin@cinder/v3"}}, refused: should match, field: spec.quotaEndpoints.volume}
+  - {case: a volume URL that is too long, set: {spec.quotaEndpoints: {volume: !times [2048, a, "https://"]}}, refused: Too long, field: spec.quotaEndpoints.volume}
+  - {case: a network URL with a query, set: {spec.quotaEndpoints: {network: "https://neutron/?a=b"}}, refused: should match, field: spec.quotaEndpoints.network}
+  - {case: a network URL that is too long, set: {spec.quotaEndpoints: {network: !times [2048, a, "https://"]}}, refused: Too long, field: spec.quotaEndpoints.network}
   - {case: one namespace on three clusters, set: {spec.namespaceAssignments: [{namespace: a}, {namespace: a, targetClusterRef: {name: edge-1}}, {namespace: a, targetClusterRef: {name: edge-2}}]}, admitted: true}
   - {case: one namespace twice, set: {spec.namespaceAssignments: [{namespace: a}, {namespace: b}, {namespace: a}]}, admitted: true}
   - {case: an allowed role twice, set: {spec.namespaceAssignments: [{namespace: a, allowedRoles: [r, r]}]}, refused: Duplicate value, field: "spec.namespaceAssignments[0].allowedRoles[1]"}

@@ -7,6 +7,7 @@ A case has `set` and `unset` (dotted paths; numbers index lists). Its outcome is
 message, with the named `field`, or `admitted`, with the resulting values in `reads` (null: absent).
 
 `!times [3, x]` is xxx, `!times [3, x, y-]` is y-xxx, `!numbered [2, n-{}]` is [n-0, n-1].
+`!keys [2, 7]` is {key-0: 7, key-1: 7}.
 
 `shared` lists files in the directory of that name, whose cases apply to this kind too.
 """
@@ -73,7 +74,13 @@ def _numbered(loader: _Loader, node: yaml.SequenceNode) -> list[Any]:
     return [fill(pattern, number) for number in range(int(count))]
 
 
+def _keys(loader: _Loader, node: yaml.SequenceNode) -> Object:
+    count, value = loader.construct_sequence(node)
+    return {f"key-{number}": value for number in range(int(count))}
+
+
 _Loader.add_constructor("!times", _times)
+_Loader.add_constructor("!keys", _keys)
 _Loader.add_constructor("!numbered", _numbered)
 
 
