@@ -208,9 +208,9 @@ async def test_twenty_projects_cause_one_failed_login_after_the_admin_password_i
     admin = SimpleNamespace(stage=stage, name=site.admin.user["name"])
     rules = {"lockout_failure_attempts": 1000}
     async with stage.keystone_rules(security_compliance=rules), projects(site, 20) as orders:
-        await assign(site, "compute.cores=7")
+        await assign(site, "compute.cores=7", "volume.gigabytes=4")
         for order in orders:
-            await order.ready_with(quotas={"compute": {"cores": 7}})
+            await order.ready_with(quotas={"compute": {"cores": 7}, "volume": {"gigabytes": 4}})
         # K-ORC would log in too, and the ControlPlane's next probe would then stop all orders.
         async with stage.without("korc"):
             previous = site.admin.password
