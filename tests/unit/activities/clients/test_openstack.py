@@ -164,11 +164,11 @@ async def test_unusable_clouds_yaml_is_reported_without_its_content(cloud, text)
     assert error == "K-ORC's credential Secret has no usable cloud 'admin'"
 
 
-async def test_nothing_is_sent_after_the_deadline(cloud):
+async def test_nothing_is_sent_after_the_deadline(cloud, monkeypatch):
     client = OpenStack()
-    assert "did not respond in time" in await error_of(set_cores(client, cloud, seconds=0))
     await set_cores(client, cloud)
-    assert len(cloud.puts) == 1
+    monkeypatch.setattr(client, "_in_thread", lambda _: pytest.fail("a request was started"))
+    assert "did not respond in time" in await error_of(set_cores(client, cloud, seconds=0))
 
 
 async def test_unresponsive_services_occupy_a_quarter_of_the_slots(cloud, monkeypatch):
