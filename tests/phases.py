@@ -160,7 +160,7 @@ REST = (
             "e2e/outages/test_replicated_mariadb.py",
             *_files("e2e/tools", "placement", "client_page"),
             *_files("e2e/outages", "upgrade", "chart", "restore", "revoke", "prometheus", "taking_access"),
-            *_files("e2e/outages", "passing_lockout", "snapshot", "traces"),
+            *_files("e2e/outages", "passing_lockout", "snapshot", "traces", "silent_failures"),
             *_ONE_OUTAGE_OF_EACH_SYSTEM,
             *_USING_RARE_RIGHTS,
             "e2e/outages/test_same_prefix.py::test_rejected_database_order_opens_and_revokes_nothing",

@@ -50,6 +50,9 @@ class GaugeValues:
     expiries: dict[tuple[str, str], float] = field(default_factory=dict)
     expiring: dict[tuple[str, str], int] = field(default_factory=dict)
     orphans: dict[str, int] = field(default_factory=dict)
+    unanswered_probe: float = 0.0
+    unserved_planes: int = 0
+    unready_stores: int = 0
     pending: int = 0
     backlog: int = 0
     oldest_pending: float = 0.0
@@ -146,4 +149,16 @@ _gauge(
 _gauge(
     "c5c3_children_without_order", "Child objects whose labels or owner refer to an order that no longer exists",
     lambda snapshot: (Observation(count, {"kind": kind}) for kind, count in snapshot.orphans.items()),
+)  # fmt: skip
+_gauge(
+    "c5c3_oldest_unanswered_probe_age_seconds", "Longest time that K-ORC has not answered a ControlPlane's probe",
+    lambda snapshot: [Observation(snapshot.unanswered_probe)],
+)  # fmt: skip
+_gauge(
+    "c5c3_unserved_control_planes", "ControlPlanes that the operator has reconciled and no longer manages",
+    lambda snapshot: [Observation(snapshot.unserved_planes)],
+)  # fmt: skip
+_gauge(
+    "c5c3_unready_secret_stores", "Secret stores of ControlPlanes that External Secrets reports as not Ready",
+    lambda snapshot: [Observation(snapshot.unready_stores)],
 )  # fmt: skip

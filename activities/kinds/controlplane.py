@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import time
 from contextlib import aclosing
 from dataclasses import replace
@@ -26,11 +27,14 @@ from workflows.children.manifests import Manifests
 from workflows.controlplane import database, decide, eligibility, kind, logins, manifests, probe, reasons
 from workflows.controlplane.probe_input import AdminProbeInput
 from workflows.delivery import database_engine
+from workflows.keystone import korc
 from workflows.logins.clouds import CACERT, DOCUMENT
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import REFERENCE_LEASE
 from workflows.reconcile.observed import Observed
 from workflows.reconcile.verdict import Verdict
+
+_log = logging.getLogger(__name__)
 
 _OPENBAO_SECONDS = 10.0
 """The time for the whole check in OpenBao, so that the step can report a server that hangs."""
@@ -75,6 +79,7 @@ async def probe_plane(ctx: StepContext) -> Decision:
         if decision.verdict.status and probe.keystone_id(probing, projection.seen):
             cleanup = await projection.drive(partial(decide.decide_cleanup, probing))
             return replace(decision, writes=decision.writes + cleanup.writes)
+    _warn_of_failed_probe(ctx, probing.before, decision.verdict)
     return decision
 
 
@@ -92,6 +97,14 @@ async def check_plane_database(ctx: StepContext) -> Decision:
     if verdict is None:
         return unwritten.added_to(await _check_database(ctx, unwritten.message))
     return unwritten.added_to(Decision(verdict=verdict))
+
+
+def _warn_of_failed_probe(ctx: StepContext, before: Condition | None, verdict: Verdict) -> None:
+    """Logs a failed probe once, when the status is about to report it. A read-only check logs nothing."""
+    is_reported = before is not None and before.reason == verdict.reason
+    if verdict.reason in korc.CLASSES and not is_reported and ctx.guard is not None:
+        text = "the admin credential does not work (%s), so the ControlPlane's Keystone orders wait: %s"
+        _log.warning(text, verdict.reason, verdict.message, extra=ctx.log)
 
 
 async def _check_database(ctx: StepContext, unwritten: str) -> Decision:

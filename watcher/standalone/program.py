@@ -161,6 +161,7 @@ class _StandaloneProcess:
             temporal_namespace=self._settings.temporal_namespace,
             login="" if in_pod else "kubeconfig",
             operator_version=release.version(),
+            served_planes=self._settings.serve_planes or "",
         )
         self._leader = leader = SoleLeader(cluster, namespace, self._identity, installation, take_over=take_over)
         leader.silent_clusters = self._watcher_health.silent_clusters

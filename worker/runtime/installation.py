@@ -19,11 +19,13 @@ EXTERNAL = "external"
 _TERM = "c5c3.io/term"
 _VERSION_TERM = "c5c3.io/operator-version-term"
 """Release 0.6.0 renews `_TERM`, but keeps the annotations that it does not know. This term shows if those are stale."""
+_PLANES_TERM = "c5c3.io/served-planes-term"
+"""Release 0.7.0 renews both other terms, but keeps `served_planes`. This term shows if that is stale."""
 
 
 @dataclass(frozen=True)
 class Installation:
-    """Describes which Temporal an installation of c5c3-orders uses, and which clusters it cannot watch.
+    """Describes which Temporal an installation of c5c3-orders uses, what it serves, and which clusters it cannot watch.
 
     Each field is stored as an annotation of the watcher's Lease, such as `c5c3.io/temporal-address`.
 
@@ -32,6 +34,7 @@ class Installation:
     login                  "kubeconfig" for a `run` outside a pod, which has a person's rights and no ServiceAccount
     silent_clusters        the target clusters from which the watcher receives nothing, separated by commas
     operator_version       the release of the Lease's holder
+    served_planes          the namespaces of the served ControlPlanes, separated by commas. None if they are unknown
     """
 
     temporal: str = EXTERNAL
@@ -41,10 +44,17 @@ class Installation:
     login: str = ""
     silent_clusters: str = ""
     operator_version: str = ""
+    served_planes: str | None = None
 
     @property
     def is_run(self) -> bool:
         return self.temporal == RUN
+
+    @property
+    def plane_namespaces(self) -> frozenset[str] | None:
+        if self.served_planes is None:
+            return None
+        return frozenset(filter(None, self.served_planes.split(",")))
 
     @classmethod
     def of(cls, lease: Object) -> Installation:
@@ -52,6 +62,8 @@ class Installation:
         if annotations.get(_TERM) != _leadership_term(lease):
             return cls()
         read = cls(**{field.name: annotations.get(_annotation_key(field.name), field.default) for field in fields(cls)})
+        has_planes = annotations.get(_PLANES_TERM) == annotations[_TERM]
+        read = replace(read, served_planes=(read.served_planes or "") if has_planes else None)
         if annotations.get(_VERSION_TERM) != annotations[_TERM]:
             return replace(read, operator_version="", silent_clusters="")
         return read
@@ -59,6 +71,8 @@ class Installation:
     def named_in(self, lease: Object) -> Object:
         """Returns the Lease with this installation's annotations, marked as valid for the current holder's term."""
         ours = {_annotation_key(field.name): getattr(self, field.name) for field in fields(self)}
+        # An empty list has no annotation, so its term is what tells it from an unknown list.
+        ours[_PLANES_TERM] = "" if self.served_planes is None else _leadership_term(lease)
         terms = dict.fromkeys((_TERM, _VERSION_TERM), _leadership_term(lease))
         annotations = {**(lease["metadata"].get("annotations") or {}), **ours, **terms}
         kept = {key: value for key, value in annotations.items() if value or key not in ours}

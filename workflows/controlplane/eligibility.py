@@ -14,7 +14,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.replay import replayed
 from workflows.controlplane import reasons
 from workflows.declaration.references import Spec
-from workflows.reconcile import settings
+from workflows.reconcile import conditions, settings
 from workflows.reconcile.naming import REFERENCE_LEASE
 from workflows.reconcile.observed import Body
 from workflows.reconcile.verdict import Verdict, not_ready
@@ -25,6 +25,13 @@ _RENEWED_WITHIN = timedelta(minutes=1)
 
 It renews every two seconds, and the margin allows for clock skew.
 """
+_READY_REASONS = (conditions.ALL_READY, conditions.NOT_ALL_READY, conditions.PAUSED)
+
+UNSERVED = (
+    "is no longer managed, because its namespace is not served. Its status is out of date, and the chart does not"
+    " protect its namespace from deletion, which would destroy the resources of all its tenants"
+)
+"""Follows the name of a ControlPlane that has our status and is outside the served namespaces."""
 
 
 def is_manageable(plane: Body) -> bool:
@@ -32,6 +39,17 @@ def is_manageable(plane: Body) -> bool:
         return False
     spec = plane.get("spec") or {}
     return _is_external(spec) or has_only_infrastructure(spec)
+
+
+def has_our_status(plane: Body) -> bool:
+    """True if c5c3-orders has reconciled the ControlPlane, and CobaltCore has not taken it over since.
+
+    CobaltCore adds its finalizer before it writes this status, so a running CobaltCore needs no check of its own.
+    The conditions that a person sets do not include `Ready` with one of our reasons.
+    """
+    stored = (plane.get("status") or {}).get("conditions") or ()
+    reported = any(each.get("type") == conditions.READY and each.get("reason") in _READY_REASONS for each in stored)
+    return reported and is_manageable(plane)
 
 
 @replayed

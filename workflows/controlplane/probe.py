@@ -49,6 +49,18 @@ def is_credential_rejected(probing: AdminProbeInput, seen: Observed) -> bool:
     return refusal is not None and refusal.metadata.annotations.get(LOGIN) == probing.digest
 
 
+def unanswered_since(role: Child) -> datetime | None:
+    """Returns when a ControlPlane's probe was created, if K-ORC has reported neither a result nor a failed attempt.
+
+    Such a probe is never replaced and does not change the condition, so its age shows how long K-ORC has been silent.
+    """
+    if LOGIN not in role.metadata.annotations or role.deleting:
+        return None
+    if korc.is_retrying(role) or korc.read_probe(role) is not korc.ImportResult.PENDING:
+        return None
+    return role.metadata.creation_timestamp
+
+
 def decide_pending(probing: AdminProbeInput, seen: Observed) -> Decision:
     """Returns the condition and the next writes while no import has found an id."""
     children = probing.children

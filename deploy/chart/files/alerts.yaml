@@ -68,6 +68,40 @@ groups:
             registration, {{ $labels.served_as }}.
           runbook_url: docs/runbook.md#c5c3clusterregisteredtwice
 
+      # A ControlPlane is probed every five minutes, so this alert and the next fire within 12 minutes of a fault.
+      - alert: C5C3KORCNotResponding
+        expr: max(c5c3_oldest_unanswered_probe_age_seconds) > 300
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: K-ORC has not answered the probe of a ControlPlane for {{ $value | humanizeDuration }}.
+          description: >-
+            K-ORC is down or stuck, so nothing is created, rotated or deleted in Keystone. Ready orders stay Ready, and
+            their credentials keep working until they expire.
+          runbook_url: docs/runbook.md#c5c3korcnotresponding
+
+      - alert: C5C3ControlPlaneNotReady
+        expr: max by (reason) (c5c3_oldest_unready_order_age_seconds{kind="ControlPlane",reason!="Paused"}) > 300
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A ControlPlane has not been Ready for {{ $value | humanizeDuration }} ({{ $labels.reason }}).
+          description: >-
+            Its orders may not be provisioned or rotated. Common causes are a Keystone outage and a rejected admin
+            credential. Run `c5c3-orders doctor` to see the ControlPlane and the cause.
+          runbook_url: docs/runbook.md#c5c3controlplanenotready
+
+      - alert: C5C3ControlPlaneNotServed
+        expr: max(c5c3_unserved_control_planes) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $value }} ControlPlanes are no longer managed, because planes.serve lacks their namespaces.'
+          description: >-
+            Their status is out of date, and their namespaces are no longer protected from deletion. Deleting such a
+            namespace destroys the resources of all its tenants.
+          runbook_url: docs/runbook.md#c5c3controlplanenotserved
+
       # WaitingForProject and WaitingForUser refer to another order, except for the two kinds in the `or` clauses.
       - alert: C5C3OrderStuck
         expr: >-
@@ -170,6 +204,7 @@ groups:
             unless sum(increase(c5c3_openbao_request_duration_seconds_count{code=~"[24].."}[10m])) > 0
           )
           or sum(c5c3_orders{reason="SecretStoreNotReady"}) > 0
+          or max(c5c3_unready_secret_stores) > 0
         for: 5m
         labels: {severity: critical}
         annotations:

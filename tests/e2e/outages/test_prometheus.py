@@ -68,6 +68,9 @@ async def scene(real_stack: Stage, ground: Estate, tmp_path_factory: pytest.Temp
         database = ground.database(unique("measured"))
         await asyncio.gather(leaving.place(), database.place())
         await asyncio.gather(leaving.is_ready(), database.is_ready())
+        # An earlier test may have sealed OpenBao, and External Secrets checks a failing store only after a pause.
+        await until(lambda: prometheus.query("c5c3_unready_secret_stores == 0"), bool, 480)
+        await prometheus.evaluates_again()
         assert not HEALTHY & await prometheus.firing()
         stray: Object = {
             "apiVersion": "openstack.k-orc.cloud/v1alpha1",

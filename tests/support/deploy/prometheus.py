@@ -23,7 +23,7 @@ from tests.support.worker.program import free_port
 _REMEDY = "put prometheus and promtool (2.42 or newer) on the PATH, then run this again"
 SHORTER = {
     "for: 1m": "for: 1s", "for: 2m": "for: 1s", "for: 3m": "for: 3s", "for: 5m": "for: 1s", "for: 15m": "for: 1s",
-    "> 1800": "> 5", "[10m]": "[15s]", "[15m]": "[15s]",
+    "> 1800": "> 5", "> 300": "> 3", "[10m]": "[15s]", "[15m]": "[15s]",
 }  # fmt: skip
 """Shorter replacements for durations that a test cannot wait for. The rules are otherwise unchanged."""
 

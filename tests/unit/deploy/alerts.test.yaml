@@ -351,3 +351,75 @@ tests:
               description: The previous RabbitMQ user is kept past its grace period, because deleting it would disconnect these clients.
               runbook_url: docs/runbook.md#c5c3replaceduserinuse
       - {eval_time: 75m, alertname: C5C3ReplacedUserInUse, exp_alerts: []}
+
+  - name: OpenBao is sealed while all orders are Ready
+    interval: 1m
+    input_series:
+      - {series: c5c3_unready_secret_stores, values: 0x4 1x10 0x10}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: C5C3OpenBaoUnreachable, exp_alerts: []}
+      - eval_time: 10m
+        alertname: C5C3OpenBaoUnreachable
+        exp_alerts:
+          - {exp_labels: {severity: critical}, exp_annotations: *openbao}
+      - {eval_time: 17m, alertname: C5C3OpenBaoUnreachable, exp_alerts: []}
+
+  - name: K-ORC stops just after a probe, so the next one is five minutes later
+    interval: 1m
+    input_series:
+      - {series: 'c5c3_oldest_unanswered_probe_age_seconds{instance="leader"}', values: 0x4 0+60x14 0x5}
+      - {series: 'c5c3_oldest_unanswered_probe_age_seconds{instance="standby"}', values: 0x25}
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: C5C3KORCNotResponding
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: K-ORC has not answered the probe of a ControlPlane for 7m 0s.
+              description: K-ORC is down or stuck, so nothing is created, rotated or deleted in Keystone. Ready orders stay Ready, and their credentials keep working until they expire.
+              runbook_url: docs/runbook.md#c5c3korcnotresponding
+      - {eval_time: 21m, alertname: C5C3KORCNotResponding, exp_alerts: []}
+
+  - name: Keystone starts to reject the admin just after a probe, which the next probe reports within a minute
+    interval: 1m
+    input_series:
+      - {series: 'c5c3_oldest_unready_order_age_seconds{kind="ControlPlane",reason="AuthenticationFailed"}', values: _x6 0+60x13 stale}
+    alert_rule_test:
+      - eval_time: 13m
+        alertname: C5C3ControlPlaneNotReady
+        exp_alerts:
+          - exp_labels: {severity: critical, reason: AuthenticationFailed}
+            exp_annotations:
+              summary: A ControlPlane has not been Ready for 7m 0s (AuthenticationFailed).
+              description: Its orders may not be provisioned or rotated. Common causes are a Keystone outage and a rejected admin credential. Run `c5c3-orders doctor` to see the ControlPlane and the cause.
+              runbook_url: docs/runbook.md#c5c3controlplanenotready
+      - {eval_time: 21m, alertname: C5C3ControlPlaneNotReady, exp_alerts: []}
+
+  - name: an upgrade drops two namespaces from planes.serve
+    interval: 1m
+    input_series:
+      - {series: 'c5c3_unserved_control_planes{instance="leader"}', values: 2x10 0x5}
+      - {series: 'c5c3_unserved_control_planes{instance="standby"}', values: 0x16}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: C5C3ControlPlaneNotServed
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: 2 ControlPlanes are no longer managed, because planes.serve lacks their namespaces.
+              description: Their status is out of date, and their namespaces are no longer protected from deletion. Deleting such a namespace destroys the resources of all its tenants.
+              runbook_url: docs/runbook.md#c5c3controlplanenotserved
+      - {eval_time: 12m, alertname: C5C3ControlPlaneNotServed, exp_alerts: []}
+
+  - name: a busy K-ORC, a paused and a new ControlPlane, a waiting order, and a handover to CobaltCore
+    interval: 1m
+    input_series:
+      - {series: c5c3_oldest_unanswered_probe_age_seconds, values: 0+60x5 0x5}
+      - {series: 'c5c3_oldest_unready_order_age_seconds{kind="ControlPlane",reason="Paused"}', values: 900+60x10}
+      - {series: 'c5c3_oldest_unready_order_age_seconds{kind="ControlPlane",reason="WaitingForKORC"}', values: 0+60x5 stale}
+      - {series: 'c5c3_oldest_unready_order_age_seconds{kind="KeystoneUser",reason="WaitingForUser"}', values: 900+60x10}
+      - {series: c5c3_unserved_control_planes, values: 0 1x4 0x5}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: C5C3KORCNotResponding, exp_alerts: []}
+      - {eval_time: 5m, alertname: C5C3ControlPlaneNotReady, exp_alerts: []}
+      - {eval_time: 5m, alertname: C5C3ControlPlaneNotServed, exp_alerts: []}

@@ -7,6 +7,7 @@ import re
 
 from tests.support.deploy.telemetry_files import DASHBOARD, RUNBOOK, alerts, dashboard, documented, named_in
 from watcher.index.statistics import reasons_of
+from worker.cli.doctor.plane.served_planes import PROBE_DEADLINE
 from worker.cli.explain.remedies import chapters
 from workflows.lockout import contract
 from workflows.registry import REGISTRY, with_planes
@@ -89,3 +90,8 @@ def test_dashboard_has_unique_panel_ids_a_valid_grid_and_a_datasource() -> None:
         if panel["type"] != "row":
             assert panel["datasource"] == {"type": "prometheus", "uid": "${datasource}"}
             assert panel["targets"]
+
+
+def test_doctor_gives_korc_as_long_as_the_alert_does() -> None:
+    (expression,) = [rule["expr"] for rule in alerts() if rule["alert"] == "C5C3KORCNotResponding"]
+    assert expression.endswith(f"> {PROBE_DEADLINE.total_seconds():.0f}")
