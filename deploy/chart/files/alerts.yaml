@@ -68,7 +68,7 @@ groups:
             registration, {{ $labels.served_as }}.
           runbook_url: docs/runbook.md#c5c3clusterregisteredtwice
 
-      # A ControlPlane is probed every five minutes, so this alert and the next fire within 12 minutes of a fault.
+      # A ControlPlane is probed every five minutes, so this alert and the next fire within 15 minutes of a fault.
       - alert: C5C3KORCNotResponding
         expr: max(c5c3_oldest_unanswered_probe_age_seconds) > 300
         for: 1m
