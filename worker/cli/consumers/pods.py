@@ -1,6 +1,7 @@
-"""Reads which running containers have taken a credential from a Secret into their environment.
+"""Reads which running containers keep the credential that a Secret contained when they started.
 
-Mounted Secrets are ignored, because the kubelet updates those files in a running container.
+That is the case for environment variables and `subPath` mounts. Other mounts are ignored, because the kubelet updates
+their files in a running container.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from activities.clients.kube.cluster import Cluster, Object
+from worker.cli.consumers import mounts
 from workflows.api.kinds import Kind
 
 POD = Kind("", "v1", "pods", "Pod")
@@ -35,11 +37,15 @@ class Owner:
 
 @dataclass(frozen=True)
 class Consumer:
-    """A running container whose environment has a credential from the Secret `secret`."""
+    """A running container with a credential from the Secret `secret`.
+
+    mounted_key  the key in its `subPath` mount, or None if the credential is in its environment
+    """
 
     owner: Owner
     secret: str
     started: datetime
+    mounted_key: str | None = None
 
 
 async def consumers_in(cluster: Cluster, namespace: str) -> list[Consumer]:
@@ -59,11 +65,14 @@ def _consumers(pod: Object) -> Iterator[Consumer]:
     started = {each["name"]: each.get("state", {}).get("running", {}).get("startedAt") for each in statuses}
     for container in (*spec.get("initContainers", ()), *spec["containers"]):
         if time := started.get(container["name"]):
-            for secret in _credential_secret_names(container):
-                yield Consumer(_owner(pod["metadata"]), secret, datetime.fromisoformat(time))
+            owner, start = _owner(pod["metadata"]), datetime.fromisoformat(time)
+            for secret in _secrets_in_environment(container):
+                yield Consumer(owner, secret, start)
+            for secret, key in mounts.sub_path_keys(spec, container, CREDENTIAL_KEYS):
+                yield Consumer(owner, secret, start, mounted_key=key)
 
 
-def _credential_secret_names(container: Object) -> set[str]:
+def _secrets_in_environment(container: Object) -> set[str]:
     whole = {source["secretRef"]["name"] for source in container.get("envFrom", ()) if "secretRef" in source}
     keys = (variable.get("valueFrom", {}).get("secretKeyRef", {}) for variable in container.get("env", ()))
     return whole | {reference["name"] for reference in keys if reference.get("key") in CREDENTIAL_KEYS}

@@ -1,4 +1,4 @@
-"""Compares the start of each container with the last replacement of the credential in its environment.
+"""Compares the start of each container with the last replacement of the credential that it received then.
 
 The operator has no permission on pods, so this uses the caller's own, and works only on the caller's cluster.
 """
@@ -72,13 +72,19 @@ def skipped_on(targets: Sequence[str]) -> str:
 
 async def _stale_consumers(cluster: Cluster, order: Order, consumers: Sequence[Consumer]) -> list[Consumer]:
     replaced = replacement.replaced_at(order)
-    older = [consumer for consumer in consumers if replaced and consumer.started < replaced]
+    older = [each for each in consumers if replaced and each.started < replaced and _reads_from(order, each)]
     if not older:
         return []
     # The rotation time in the status can be newer than the Secret, before delivery or after a restore. Skip containers
     # that started after the Secret was last written, because a restart would not help them.
     written = await _last_write(cluster, order)
     return [consumer for consumer in older if written is None or consumer.started < written]
+
+
+def _reads_from(order: Order, consumer: Consumer) -> bool:
+    """False if the order's Secret lacks the mounted key, which then belongs to another source of a projected volume."""
+    keys = order.status.get("secretKeys")
+    return consumer.mounted_key is None or not keys or consumer.mounted_key in keys
 
 
 async def _last_write(cluster: Cluster, order: Order) -> datetime | None:
@@ -94,13 +100,14 @@ async def _last_write(cluster: Cluster, order: Order) -> datetime | None:
 def _describe_workload(clients: CliClients, order: Order, consumer: Consumer) -> StaleWorkload:
     owner = consumer.owner
     deadline = replacement.deadline(order, clients.registry[order.kind], consumer.started)
+    how = ", through a subPath mount that the kubelet does not update" if consumer.mounted_key else ""
     return StaleWorkload(
         kind=owner.kind,
         name=owner.name,
         expires=deadline.at,
         message=(
             f"{owner.kind} {order.namespace}/{owner.name} still uses a replaced credential from Secret"
-            f" {consumer.secret}. That credential {deadline.text}. Restart the workload, unless Reloader or"
+            f" {consumer.secret}{how}. That credential {deadline.text}. Restart the workload, unless Reloader or"
             " another tool is already doing so"
         ),
         remedy=_restart_advice(owner, order.namespace),

@@ -139,9 +139,70 @@ async def test_only_a_running_container_with_the_credential_in_its_environment_i
     assert await warnings(database(), unaffected, pod(uses=key("password")))
 
 
-async def test_sidecar_is_reported():
-    body = pod()
-    body["spec"] = {"initContainers": body["spec"]["containers"], "containers": []}
+SECRET = {"secret": {"secretName": "app-credentials"}}
+ITEMS = [{"key": "password", "path": "./db/secret"}, {"key": "ca.crt", "path": "tls/password"}]
+RENAMED = {"secret": {"secretName": "app-credentials", "items": ITEMS}}
+VARIABLES = [{"name": "CA", "value": "ca.crt"}, {"name": "POD", "valueFrom": {"fieldRef": {}}}]
+
+
+def projected(**secret):
+    return {"projected": {"sources": [{"configMap": {"name": "a"}}, {"secret": {"name": "app-credentials", **secret}}]}}
+
+
+def mounting(volume, started=-5, **mount):
+    body = pod(started, {"env": VARIABLES, "volumeMounts": [{"name": "login", **mount}]})
+    body["spec"]["volumes"] = [{"name": "unused", **SECRET}, {"name": "login", **volume}]
+    return body
+
+
+@pytest.mark.parametrize(
+    ("volume", "mount"),
+    [
+        (SECRET, {"subPath": "password"}),
+        (SECRET, {"subPath": "./url"}),
+        (SECRET, {"subPathExpr": "$(POD)"}),
+        (RENAMED, {"subPath": "db/secret"}),
+        (RENAMED, {"subPath": "db/"}),
+        (projected(), {"subPath": "password"}),
+        (projected(items=ITEMS), {"subPathExpr": "db/$(FROM_A_CONFIG_MAP)"}),
+    ],
+)
+async def test_sub_path_mount_of_a_credential_is_reported_until_its_container_restarts(volume, mount):
+    (warning,) = await warnings(database(), mounting(volume, **mount))
+    assert "from Secret app-credentials, through a subPath mount" in warning.text
+    assert await warnings(database(), mounting(volume, started=0, **mount)) == []
+
+
+@pytest.mark.parametrize(
+    ("volume", "mount"),
+    [
+        (SECRET, {}),
+        (projected(), {"subPath": ""}),
+        (SECRET, {"subPath": "."}),
+        (SECRET, {"subPath": "ca.crt"}),
+        (SECRET, {"subPathExpr": "$(CA)"}),
+        (RENAMED, {"subPath": "tls/password"}),
+        (RENAMED, {"subPath": "d"}),
+        ({"secret": {"secretName": "other-credentials"}}, {"subPath": "password"}),
+        ({"configMap": {"name": "app-credentials"}}, {"subPath": "password"}),
+        ({"projected": {"sources": None}}, {"subPath": "password"}),
+    ],
+)
+async def test_mount_that_is_updated_or_has_no_credential_is_not_reported(volume, mount):
+    assert await warnings(database(), mounting(volume, **mount)) == []
+
+
+async def test_file_from_another_source_of_a_projected_volume_is_not_reported():
+    ordered = database({"secretKeys": ["username", "password"]})
+    assert await warnings(ordered, mounting(projected(), subPath="clouds.yaml")) == []
+    assert await warnings(ordered, mounting(projected(), subPath="password"))
+    assert await warnings(ordered, pod())
+
+
+@pytest.mark.parametrize("uses", [pod, lambda: mounting(SECRET, subPath="password")], ids=["env", "subPath"])
+async def test_sidecar_is_reported(uses):
+    body = uses()
+    body["spec"] |= {"initContainers": body["spec"]["containers"], "containers": []}
     body["status"] = {"initContainerStatuses": body["status"]["containerStatuses"]}
     assert await warnings(database(), body)
 

@@ -38,7 +38,9 @@ async def checks(clients: CliClients, orders: Sequence[Order]) -> list[Check]:
     if unlisted:
         results.append(skip(AREA, stale.skipped_namespaces_message(sorted(unlisted), unlisted[min(unlisted)])))
     if by_namespace and not results:
-        results.append(ok(AREA, "no running container has an outdated credential in its environment"))
+        results.append(
+            ok(AREA, "no running container has an outdated credential in its environment or a subPath mount")
+        )
     if targets:
         results.append(skip(AREA, stale.skipped_on(sorted(targets))))
     return results
