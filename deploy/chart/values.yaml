@@ -232,10 +232,10 @@ worker:
   podDisruptionBudget:
     # Create a PodDisruptionBudget that allows one worker pod to be unavailable. Ignored in single-pod mode.
     enabled: true
-  # Additional environment variables for the worker container, such as `HTTPS_PROXY` or `SSL_CERT_FILE`. Names must not
-  # start with `C5C3_`.
+  # Additional environment variables for the worker container, such as `HTTPS_PROXY`, or
+  # `OTEL_EXPORTER_OTLP_CERTIFICATE` for the CA of a trace collector. Names must not start with `C5C3_`.
   extraEnv: []
-  # Additional volumes for the worker pods, such as a ConfigMap with the CA bundle for `SSL_CERT_FILE`.
+  # Additional volumes for the worker pods, such as a ConfigMap with the CA of a trace collector.
   extraVolumes: []
   # Additional volume mounts for the worker container.
   extraVolumeMounts: []
@@ -269,8 +269,8 @@ watcher:
   podDisruptionBudget:
     # Create a PodDisruptionBudget that allows one watcher pod to be unavailable. Ignored in single-pod mode.
     enabled: true
-  # Additional environment variables for the watcher container, such as `HTTPS_PROXY` or `SSL_CERT_FILE`. Names must not
-  # start with `C5C3_`. Also applies to the uninstall Job.
+  # Additional environment variables for the watcher container, such as `HTTPS_PROXY` or
+  # `OTEL_EXPORTER_OTLP_CERTIFICATE`. Names must not start with `C5C3_`. Also applies to the uninstall Job.
   extraEnv: []
   # Additional volumes for the watcher pods, such as a ConfigMap with a CA bundle. Also applies to the uninstall Job.
   extraVolumes: []
