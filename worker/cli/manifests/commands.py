@@ -316,7 +316,8 @@ def _team(
             ["--command"],
             type=_parse_command,
             metavar="COMMAND",
-            help="The command that starts the API server. Default: the image's entrypoint.",
+            help="The command that starts the API server, such as uwsgi with its options. Default: the image's"
+            " entrypoint, which does not work in the images of LOCI, CobaltCore and Kolla.",
         ),
         Option(
             ["--port"],

@@ -20,6 +20,9 @@ _USER_ID = 42424
 """`runAsNonRoot` rejects an image whose user is root or a name, so the pod has to choose a number."""
 _DRAIN_SECONDS = 5
 """A terminating pod keeps serving for this long, so that proxies can remove it from their endpoints."""
+_LOAD_SECONDS = 30
+"""uWSGI opens its port before it loads the service, so a pod that is about to crash passes a TCP probe. A rollout
+therefore keeps the previous pod until the new one has been ready for this long."""
 _LONGEST_JOB_NAME = 63
 
 
@@ -40,9 +43,17 @@ def default_port(service: Service) -> int | None:
 
 
 def warnings(service: Service) -> list[str]:
+    found = []
     if urlsplit(service.url).scheme == "https" and _names_service(service):
-        return ["--url uses https, but the printed Service offers only HTTP. Use http://, or the URL of an Ingress"]
-    return []
+        found.append(
+            "--url uses https, but the printed Service offers only HTTP. Use http://, or the URL of an Ingress"
+        )
+    if service.settings.needs_store:
+        found.append(
+            f"a service of type {service.service_type} needs a store outside its pods, because each rotation replaces"
+            " them and deletes their files. Configure Ceph, S3, Swift or Cinder, or add a shared volume"
+        )
+    return found
 
 
 def manifests(service: Service, server: Server) -> list[Object]:
@@ -62,8 +73,8 @@ def _deployment(service: Service, server: Server) -> Object:
         ]
     if server.command:
         container["command"] = list(server.command)
-    # Known services answer `GET /` without a token. Use a TCP probe for others, which may return 401 or 404.
-    probe = {"httpGet": {"path": "/", "port": "http"}} if settings.port else {"tcpSocket": {"port": "http"}}
+    # An HTTP probe fails on 401 or 404, and causes a warning event for each 300.
+    probe = {"httpGet": {"path": "/", "port": "http"}} if settings.http_probe else {"tcpSocket": {"port": "http"}}
     container |= {
         "ports": [{"name": "http", "containerPort": server.port}],
         "readinessProbe": {**probe, "periodSeconds": 5, "timeoutSeconds": 5},
@@ -76,6 +87,7 @@ def _deployment(service: Service, server: Server) -> Object:
         "metadata": {**_metadata(service, "api"), "annotations": {"secret.reloader.stakater.com/auto": "true"}},
         "spec": {
             "replicas": server.replicas,
+            "minReadySeconds": 0 if settings.http_probe else _LOAD_SECONDS,
             "strategy": {"rollingUpdate": {"maxUnavailable": 0}},
             "selector": {"matchLabels": labels},
             "template": {"metadata": {"labels": labels}, "spec": spec},

@@ -6,6 +6,9 @@ files. Only the certificates of CAs have to be files, so the Secrets are mounted
 
 from __future__ import annotations
 
+import re
+from urllib.parse import urlsplit
+
 from activities.clients.kube.cluster import Object
 from worker.cli.manifests.service import Service, orders
 from worker.cli.manifests.service_types import type_of_project
@@ -77,6 +80,8 @@ def _keystone_env(service: Service) -> list[Object]:
 def _service_type_env(service: Service) -> list[Object]:
     settings = service.settings
     env: list[Object] = [{"name": name, "value": value} for name, value in settings.values.items()]
+    if settings.base_url:
+        env.append({"name": settings.base_url, "value": _without_version(service.url)})
     env += [_ca_file_env(service, variable) for variable in settings.ca_files]
     for section in settings.clients:
         env += [*_account_env(service, section), _ca_file_env(service, f"{section}__CAFILE")]
@@ -86,6 +91,13 @@ def _service_type_env(service: Service) -> list[Object]:
         # Omit the project from the trustee section, because its tokens are scoped to a trust.
         env += _auth_options_env(service, settings.trustee, *_KEYSTONE, *_PASSWORD)
     return env
+
+
+def _without_version(url: str) -> str:
+    """Returns `https://example.com/keys` for `https://example.com/keys/v1/`."""
+    parts = urlsplit(url)
+    prefix = re.sub(r"/v\d+(/.*)?$", "", parts.path).rstrip("/")
+    return f"{parts.scheme}://{parts.netloc}{prefix}"
 
 
 def _account_env(service: Service, section: str) -> list[Object]:

@@ -13,12 +13,15 @@ class ServiceTypeSettings:
     """The settings of one type of service. A section is written as the prefix of its variables.
 
     port            the conventional port of its API
+    http_probe      it answers `GET /` with 200, even without a token
     migrate         the lines of an idempotent `sh -e` script that creates or upgrades its schemas
     before_start    the lines of a script that runs before each pod starts, possibly in several pods at once
     databases       the variable for each database's URL, by the suffix of the order's name
     needs_database  it cannot run without a database
     needs_vhost     it cannot run without RabbitMQ
+    needs_store     it stores data outside its database
     values          further variables
+    base_url        the variable for its own URL, without the API version
     clients         the sections with which it calls other services, using its own account
     trustee         the section for its credential as a trustee, if it uses trusts
     ca_files        further variables that name Keystone's CA, which a client also needs to get a service token
@@ -26,12 +29,15 @@ class ServiceTypeSettings:
     """
 
     port: int | None = None
+    http_probe: bool = False
     migrate: tuple[str, ...] = ()
     before_start: tuple[str, ...] = ()
     databases: Mapping[str, str] = field(default_factory=lambda: {"db": "OS_DATABASE__CONNECTION"})
     needs_database: bool = True
     needs_vhost: bool = False
+    needs_store: bool = False
     values: Mapping[str, str] = field(default_factory=dict)
+    base_url: str = ""
     clients: tuple[str, ...] = ()
     trustee: str = ""
     ca_files: tuple[str, ...] = ()
@@ -62,23 +68,36 @@ _NOVA_BEFORE_START = (
     ' --transport-url none:/// --database_connection "$CELL0_URL"',
 )
 _SEND_SERVICE_TOKEN = {"OS_SERVICE_USER__SEND_SERVICE_USER_TOKEN": "true"}
+_WRITABLE = "/tmp"  # noqa: S108
+"""The only directory that the pod's user can write to in every image."""
+_LOCK_PATH = {"OS_OSLO_CONCURRENCY__LOCK_PATH": _WRITABLE}
+# Only Cinder's API needs this. Nova must not get it, because nova-compute keeps the disks of servers there.
+_STATE_PATH = {"OS_DEFAULT__STATE_PATH": _WRITABLE}
 
 _SETTINGS = {
     "placement": ServiceTypeSettings(
         port=8778,
+        http_probe=True,
         migrate=("placement-manage db sync",),
         databases={"db": "OS_PLACEMENT_DATABASE__CONNECTION"},
     ),
     "image": ServiceTypeSettings(
         port=9292,
         migrate=("glance-manage db sync",),
+        needs_store=True,
         # Select the Keystone pipeline, because Glance's default validates no tokens, so its policy denies every
-        # request.
-        values={"OS_PASTE_DEPLOY__FLAVOR": "keystone"},
+        # request. The Cinder store and the image cache use lock files.
+        values={"OS_PASTE_DEPLOY__FLAVOR": "keystone"} | _LOCK_PATH,
     ),
-    "key-manager": ServiceTypeSettings(port=9311, migrate=("barbican-manage db upgrade",)),
+    "key-manager": ServiceTypeSettings(
+        port=9311,
+        migrate=("barbican-manage db upgrade",),
+        # Without it, a `secret_ref` starts with http://localhost:9311, or since Barbican 23 with the request's host.
+        base_url="OS_DEFAULT__HOST_HREF",
+    ),
     "compute": ServiceTypeSettings(
         port=8774,
+        http_probe=True,
         migrate=_NOVA_MIGRATE,
         before_start=_NOVA_BEFORE_START,
         databases={"db": "OS_DATABASE__CONNECTION", "api-db": "OS_API_DATABASE__CONNECTION", "cell0-db": "CELL0_URL"},
@@ -97,13 +116,14 @@ _SETTINGS = {
         port=8776,
         migrate=("cinder-manage db sync",),
         needs_vhost=True,
-        values=_SEND_SERVICE_TOKEN,
+        values=_SEND_SERVICE_TOKEN | _STATE_PATH | _LOCK_PATH,
         clients=("OS_SERVICE_USER", "OS_NOVA", "OS_GLANCE"),
         ca_files=("OS_DEFAULT__GLANCE_CA_CERTIFICATES_FILE",),
         regions=("OS_NOVA__REGION_NAME", "OS_GLANCE__REGION_NAME"),
     ),
     "network": ServiceTypeSettings(
         port=9696,
+        http_probe=True,
         migrate=("neutron-db-manage upgrade heads",),
         needs_vhost=True,
         clients=("OS_NOVA", "OS_PLACEMENT"),

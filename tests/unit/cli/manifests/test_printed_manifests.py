@@ -204,7 +204,8 @@ def test_sample_is_the_output_of_the_command_in_its_comment_and_of_the_demonstra
 def test_service_without_database_and_vhost_has_one_order_and_reads_only_its_secret():
     assert list(printed(f"{SERVICE} --with-namespace")[0]) == ["Namespace/glance", "KeystoneService/glance"]
     variables, mounts = printed_pod(SERVICE)
-    assert {name.partition("__")[0] for name in variables} == {"OS_KEYSTONE_AUTHTOKEN", "OS_PASTE_DEPLOY"}
+    sections = {name.partition("__")[0] for name in variables}
+    assert sections == {"OS_KEYSTONE_AUTHTOKEN", "OS_PASTE_DEPLOY", "OS_OSLO_CONCURRENCY"}
     assert variables["OS_KEYSTONE_AUTHTOKEN__CAFILE"]["optional"] is True
     assert mounts == {"/etc/credentials/glance": "glance-credentials"}
 
@@ -296,6 +297,27 @@ def test_service_gets_a_warning_for_each_option_that_it_cannot_run_without(type_
 @pytest.mark.parametrize(("name", "too_long"), [("n" * 53, False), ("n" * 54, True), ("n-" + "n" * 51, True)])
 def test_name_that_makes_a_schema_too_long_gets_a_warning(name, too_long):
     assert ("_cell0_db is too long" in printed(new_service(name, "compute"))[1]) is too_long
+
+
+def test_cinder_gets_writable_directories_and_nova_keeps_the_one_with_its_disks():
+    cinder, _ = printed_pod(new_service("cinder", "volumev3"))
+    assert cinder["OS_DEFAULT__STATE_PATH"] == cinder["OS_OSLO_CONCURRENCY__LOCK_PATH"] == "/tmp"
+    assert "OS_DEFAULT__STATE_PATH" not in printed_pod(new_service("nova", "compute"))[0]
+
+
+@pytest.mark.parametrize(
+    ("url", "host_href"),
+    [
+        ("http://barbican.books.svc:9311", "http://barbican.books.svc:9311"),
+        ("https://example.com/key-manager/", "https://example.com/key-manager"),
+        ("https://example.com/v1", "https://example.com"),
+        ("https://example.com/v1keys/v1/$(project_id)s", "https://example.com/v1keys"),
+        ("http://v1", "http://v1"),
+    ],
+)
+def test_barbican_gets_its_url_without_the_api_version(url, host_href):
+    variables, _ = printed_pod(f"new service keys --type key-manager --plane a/b --url '{url}'")
+    assert variables["OS_DEFAULT__HOST_HREF"] == host_href
 
 
 def test_manual_shows_the_scripts_that_the_service_tests_run():
