@@ -1,4 +1,4 @@
-"""Glance, and Placement with a password, configured by `new service --env` and the delivered Secrets."""
+"""Glance, and Placement with a password, configured by `new service` and the delivered Secrets."""
 
 from __future__ import annotations
 
@@ -10,8 +10,7 @@ import pytest
 from deploy.local import processes
 from deploy.local.demo.orders import PROJECT, TENANT
 from deploy.local.parts import kubelet
-from deploy.local.provide import venvs
-from tests.support.stack.api_servers import set_region
+from tests.support.stack.api_servers import Service, needs_linux, running, set_region
 from tests.support.stack.people import editor
 from tests.support.stack.samples import placed
 from tests.support.stack.shell import Shell
@@ -55,8 +54,8 @@ class Owner:
             await self.run("kubectl delete -f orders.yaml")
 
     @asynccontextmanager
-    async def serving(self, gunicorn, module):
-        await self.in_pod(f"{gunicorn} --no-control-socket --bind {self.address} {module} >> service.log 2>&1 &")
+    async def serving(self, module):
+        await self.in_pod(f"gunicorn --no-control-socket --bind {self.address} {module} >> service.log 2>&1 &")
         try:
             await self.run(
                 f"curl -s --retry 60 --retry-delay 1 --retry-connrefused {self.address} || ! cat service.log"
@@ -72,23 +71,18 @@ async def owner(real_stack, tmp_path):
         yield Owner(real_stack, tmp_path, login)
 
 
-async def test_team_downloads_its_image_after_it_and_glance_have_rotated(real_stack, owner, tmp_path):
-    glance = await venvs.provide(real_stack.stack.home, "glance")
-    # The folder with the package's own files stands for /etc/glance of an image.
-    settings = f"OS_GLANCE_CONFIG_DIR={glance}/etc/glance OS_GLANCE_STORE__FILESYSTEM_STORE_DATADIR={tmp_path}/images"
-    server = (f"env {settings} {glance}/bin/gunicorn", "glance.wsgi.api")
-    (tmp_path / "uploaded").write_bytes(os.urandom(1 << 20))
+@needs_linux
+async def test_team_downloads_its_image_from_a_new_pod_after_it_and_glance_have_rotated(real_stack, owner, tmp_path):
+    """The client uploads in chunks, which Glance reads through uWSGI's own API."""
+    (tmp_path / "uploaded").write_bytes(os.urandom(8 << 20))
 
-    async with owner.service("images", "--type image"):
-        await owner.in_pod(f"{glance}/bin/glance-manage db sync")
-        async with owner.serving(*server):
+    async with Service(real_stack, "glance", tmp_path, {}).ordered() as glance:
+        await glance.migrate()
+        async with running(glance):
             await owner.as_team("image create disk --file uploaded <&-")
-        await owner.run(
-            "c5c3-orders rotate --now ksappcred/shop-app -n team-ext",
-            "c5c3-orders rotate --now kssvc/images -n team-b",
-            "c5c3-orders rotate --now mdbdb/images-db -n team-b",
-        )
-        async with owner.serving(*server):
+        await owner.run("c5c3-orders rotate --now ksappcred/shop-app -n team-ext")
+        await glance.rotate_now()
+        async with running(glance):
             await owner.as_team("image save disk --file downloaded")
 
     await owner.run("cmp uploaded downloaded")
@@ -98,7 +92,7 @@ async def test_placement_runs_with_a_password_before_and_after_its_rotation(real
     project = (await PROJECT.read(real_stack.stack))["status"]["projectID"]
 
     async def usage():
-        async with owner.serving("gunicorn", "placement.wsgi.api"):
+        async with owner.serving("placement.wsgi.api"):
             return (await owner.as_team(f"resource usage show {project} -f json")).strip()
 
     async with owner.service("placement", "--type placement --credential-type Password"):

@@ -1,4 +1,4 @@
-"""Placement, Glance, Barbican, Neutron, Cinder and Nova as one cloud, configured by `new service`.
+"""Placement, Glance, Barbican, Neutron, Cinder and Nova as one cloud, configured by `new service` and the manual.
 
 The tenant stores something in each service. The tests then run three times: with the first credentials, and after
 each of two rounds of `rotate --now` for every order and a restart. The later rounds need the first one.
@@ -6,13 +6,18 @@ each of two rounds of `rotate --now` for every order and a restart. The later ro
 
 from __future__ import annotations
 
+import shlex
 from contextlib import AsyncExitStack
+from pathlib import Path
 
 import aiohttp
 import pytest
 
+from deploy.local import processes
 from deploy.local.demo import placement
 from deploy.local.demo.orders import PROJECT, TENANT
+from deploy.local.parts import kubelet
+from tests.support.stack import images
 from tests.support.stack.api_servers import IMAGES, Service, needs_linux, own_call, running
 from tests.support.stack.people import editor
 from tests.support.stack.samples import placed
@@ -22,6 +27,8 @@ from tests.support.stack.vhosts import needs_broker
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(900), needs_broker, needs_linux]
 
 IMAGE = "33333333-3333-4333-8333-333333333333"
+# A container runtime sets the first two. The stack needs the others to find its processes.
+OF_ANY_CONTAINER = ("PATH", "HOME", processes.FOLDER_MARK, processes.PART_MARK, "SPT_NOENV")
 
 
 @pytest.fixture(scope="module")
@@ -80,9 +87,43 @@ async def create_server(nova, name):
 
 
 @pytest.mark.parametrize("name", IMAGES)
-async def test_readiness_probe_succeeds_without_a_token(cloud, name):
+async def test_only_a_service_that_answers_200_without_a_token_has_an_http_probe(cloud, name):
+    """The kubelet records a warning event for every probe that gets 300."""
     async with aiohttp.request("GET", f"http://{cloud[name].address}/", allow_redirects=False) as response:
-        assert 200 <= response.status < 400
+        assert response.status == (200 if "httpGet" in cloud[name].pod["containers"][0]["readinessProbe"] else 300)
+
+
+@pytest.mark.parametrize("name", IMAGES)
+async def test_server_has_only_the_printed_variables_and_what_the_manual_lists(cloud, name):
+    service, recipe = cloud[name], images.recipe(name)
+    in_pods = processes.marked(service.stage.stack.folder, kubelet.POD)
+    server = min((each for each in in_pods if service.address in each.cmdline()), key=lambda each: each.create_time())
+    root = Path(f"/proc/{server.pid}/root")
+
+    command = shlex.split(recipe.command(service.address))
+    assert server.cmdline()[2:] == command[1:], "the first two words are Python and the script `uwsgi`"
+
+    printed = {variable["name"] for variable in service.pod["containers"][0]["env"]}
+    assert server.environ().keys() - printed == set(OF_ANY_CONTAINER)
+
+    files = {f"/{file.relative_to(root)}": file.read_text() for file in root.glob(f"etc/{name}/**/*.*")}
+    assert files.keys() == {*recipe.packaged_files, *recipe.own_files}
+    assert all(files[path] == images.shown_content(path) for path in recipe.own_files)
+
+    mounts = [line.split() for line in Path(f"/proc/{server.pid}/mounts").read_text().splitlines()]
+    writable = {path for _, path, _, options, *_ in mounts if options.startswith("rw")}
+    assert {path for path in writable if not path.startswith(("/dev", "/proc"))} == {"/tmp", *recipe.volumes}
+    assert not (root / "var/lib/cinder").exists()
+
+    assert Path(f"/proc/{server.pid}/uid_map").read_text().split()[0] == "42424"
+    assert "CapEff:\t0000000000000000" in Path(f"/proc/{server.pid}/status").read_text()
+
+
+async def test_tenant_follows_the_reference_to_its_secret_although_a_proxy_changed_the_host(cloud):
+    (secret,) = (await cloud["barbican"].request("GET", "/v1/secrets", Host="behind-a-proxy.invalid"))["secrets"]
+    # Check the address first, so that a wrong reference sends the token nowhere.
+    assert secret["secret_ref"].startswith(f"http://{cloud['barbican'].address}/v1/secrets/")
+    assert (await cloud["barbican"].request("GET", secret["secret_ref"]))["name"] == "kept"
 
 
 async def test_tenant_reads_its_usage_from_placement(cloud, project):

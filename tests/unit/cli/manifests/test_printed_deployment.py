@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 import yaml
 from click.testing import CliRunner
 
+from tests.support.stack import images
 from worker.cli.__main__ import main
 
 NOVA = "nova --type compute --url https://compute.example.com --database --vhost"
@@ -71,6 +74,33 @@ def test_catalog_url_reaches_the_containers_port(options, container, service):
     assert objects["Service"]["spec"]["ports"] == [{"name": "http", "port": service, "targetPort": "http"}]
 
 
+@pytest.mark.parametrize(
+    ("type_", "probe", "min_ready_seconds"),
+    [
+        *((type_, "httpGet", 0) for type_ in ("placement", "compute", "network")),
+        *((type_, "tcpSocket", 30) for type_ in ("image", "key-manager", "volumev3", "orchestration")),
+    ],
+)
+def test_service_that_answers_300_gets_a_tcp_probe_and_time_to_load(type_, probe, min_ready_seconds):
+    deployment = printed(f"api --type {type_} --url https://a")["Deployment"]
+    assert probe in pod(deployment)["containers"][0]["readinessProbe"]
+    assert deployment["spec"]["minReadySeconds"] == min_ready_seconds
+
+
+def test_glance_gets_no_volume_for_its_images():
+    objects = printed("api --type image --url https://a --database")
+    assert objects.keys() == {"Deployment", "Service", "Job"}
+    assert all("secret" in volume for volume in pod(objects["Deployment"])["volumes"])
+
+
+@pytest.mark.parametrize(
+    ("page", "name", "port"), [("consumers.md", "placement", 8778), ("openstack-services.md", "nova", 8774)]
+)
+def test_example_in_the_manual_has_the_command_that_the_service_tests_run(page, name, port):
+    (shown,) = re.findall("--command '([^']+)'", images.MANUAL.with_name(page).read_text())
+    assert shown.split() == images.recipe(name).command(f":{port}").split()
+
+
 def test_unknown_type_gets_a_tcp_probe_and_no_job():
     objects = printed("""api --type dns --url https://a --port 9001 --database --command 'serve \\\n "a b" 1 no'""")
     (container,) = pod(objects["Deployment"])["containers"]
@@ -102,6 +132,7 @@ def test_unusable_options_are_rejected_with_their_cause(words, cause):
     [
         ("--type nova --url http://api.books.svc:8774", "Use --type compute"),
         ("--type placement --url https://api.books.svc", "offers only HTTP"),
+        ("--type image --url http://api.books.svc", "needs a store outside its pods"),
     ],
 )
 def test_likely_mistake_gets_one_warning(options, warning):
