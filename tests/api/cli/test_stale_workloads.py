@@ -25,9 +25,9 @@ async def run_pod(world: World, name: str, volume: dict, *, started=-5, sidecar=
         "name": "app",
         "image": "app",
         "env": [{"name": "FILE", "value": "pw"}],
-        "volumeMounts": [{"name": "login", "mountPath": "/etc/login", **mount}],
+        "volumeMounts": [{"name": "secrets", "mountPath": "/etc/secrets", **mount}],
     }
-    spec = {"containers": [container], "volumes": [{"name": "login", **volume}]}
+    spec = {"containers": [container], "volumes": [{"name": "secrets", **volume}]}
     if sidecar:
         spec["initContainers"] = [{**container, "restartPolicy": "Always"}]
         spec["containers"] = [{"name": "main", "image": "main"}]

@@ -150,8 +150,8 @@ def projected(**secret):
 
 
 def mounting(volume, started=-5, **mount):
-    body = pod(started, {"env": VARIABLES, "volumeMounts": [{"name": "login", **mount}]})
-    body["spec"]["volumes"] = [{"name": "unused", **SECRET}, {"name": "login", **volume}]
+    body = pod(started, {"env": VARIABLES, "volumeMounts": [{"name": "secrets", **mount}]})
+    body["spec"]["volumes"] = [{"name": "unused", **SECRET}, {"name": "secrets", **volume}]
     return body
 
 
