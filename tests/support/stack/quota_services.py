@@ -81,7 +81,8 @@ class QuotaServices:
     async def nova_with_unified_limits(self):
         (entry,) = await self.stage.keystone.services(name="nova")
         (endpoint,) = await self.stage.keystone.endpoints(entry["id"])
-        config = self.nova.folder / "nova.conf"
+        config = self.nova.image.file("/etc/nova/nova.conf")
+        original = config.read_text()
         config.write_text(
             "[quota]\ndriver = nova.quota.UnifiedLimitsDriver\n"
             f"[oslo_limit]\nendpoint_id = {endpoint['id']}\nauth_type = password\nsystem_scope = all\n"
@@ -93,7 +94,7 @@ class QuotaServices:
         try:
             yield
         finally:
-            config.write_text("")
+            config.write_text(original)
             self.kill_nova()
             await self.nova.start_api()
 
