@@ -11,9 +11,11 @@ import pytest
 from tests.support.stories.databases import Databases
 from tests.support.stories.known import in_memory
 from worker.cli import workloads
-from worker.cli.doctor import versions
+from worker.cli.doctor import doctor, versions
+from worker.cli.doctor.installation import management
 from worker.cli.errors import CommandError
 from worker.cli.restore import restore
+from worker.runtime.installation import EXTERNAL, RUN, Installation
 from workflows.api.kinds import LEASE
 
 DEPLOYMENT = workloads.KINDS[0]
@@ -50,6 +52,32 @@ async def test_doctor_warns_of_korcs_drift_detection(story, container, warns):
     assert (
         any("restores revoked access" in check.text for check in await versions.check_workloads(story.admin)) == warns
     )
+
+
+@pytest.mark.parametrize(
+    ("temporal", "deployment", "args", "names_it"),
+    [
+        (EXTERNAL, "c5c3-orders", ["run"], True),
+        (EXTERNAL, "c5c3-orders", ["run", "--take-over"], False),
+        (EXTERNAL, "c5c3-orders-worker", ["worker"], False),
+        (RUN, "c5c3-orders", ["run"], False),
+    ],
+)
+@story_test
+async def test_doctor_names_take_over_after_a_rollback_to_the_single_pod(story, temporal, deployment, args, names_it):
+    installed = Installation(temporal, "temporal.example:7233")
+    lease = {"metadata": {"namespace": "c5c3-system", "name": "c5c3-orders-watcher"}, "spec": {"holderIdentity": ""}}
+    await story.admin.create(LEASE, installed.named_in(lease))
+    spec = {"template": {"spec": {"containers": [{"args": args}]}}}
+    await story.admin.create(DEPLOYMENT, {"metadata": {"namespace": "c5c3-system", "name": deployment}, "spec": spec})
+    settings = SimpleNamespace(operator_namespace="c5c3-system")
+    clients = SimpleNamespace(clusters=mock.AsyncMock(return_value=story.world.clusters), settings=settings)
+
+    (watcher,) = await management._check_watcher(story.admin, "c5c3-system")
+    skipped = await doctor._skip_temporal(clients, installed)
+
+    assert ("standalone.takeOver=true" in watcher.remedy) == names_it
+    assert ("deployment/c5c3-orders-worker" in skipped.text) != names_it
 
 
 @pytest.mark.parametrize(("replicas", "pods"), [(1, 0), (0, 1)])

@@ -13,7 +13,7 @@ from activities.clients.kube.cluster import Cluster
 from worker.checks import observe_lease_renewal
 from worker.cli.clients import CommandLineSettings
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, catch_check_errors, fail, ok, warn
-from worker.cli.doctor.installation import definitions, reinstall
+from worker.cli.doctor.installation import definitions, own_temporal, reinstall
 from worker.cli.doctor.orders import ready_orders, systems
 from worker.cli.orders import Order
 from worker.cli.reads import in_batches
@@ -147,6 +147,8 @@ async def _check_watcher(cluster: Cluster, namespace: str) -> list[Check]:
         remedy += ". If you have no external Temporal, start `c5c3-orders run`"
     elif named.is_run:
         remedy = "start `c5c3-orders run` again, or check the logs of its pod"
+    elif await own_temporal.needs_take_over(cluster, namespace, named):
+        remedy = own_temporal.TAKE_OVER
     if not holder:
         return [fail(AREA, f"no watcher is active: {lease} has no holder", remedy)]
     return [fail(AREA, f"no watcher is active: {holder} holds {lease} but did not renew it during the check", remedy)]

@@ -9,6 +9,8 @@ from temporalio.api.workflowservice.v1 import DescribeNamespaceRequest
 from temporalio.client import Client
 from temporalio.service import RPCError
 
+from activities.clients.kube.cluster import Cluster
+from worker.cli import workloads
 from worker.cli.clients import CliClients, CommandLineSettings
 from worker.cli.doctor.check import Check, skip
 from worker.runtime.installation import Installation
@@ -16,6 +18,12 @@ from worker.runtime.temporal import TemporalUnusable
 from worker.settings import TEMPORAL_LOGIN
 
 _WITHOUT_LOGIN = dict.fromkeys(TEMPORAL_LOGIN) | {"temporal_tls": False}
+
+TAKE_OVER = (
+    "the Deployment c5c3-orders does not start, because the Lease belongs to an installation with an external Temporal."
+    " Stop any remaining workers of that installation, run `helm upgrade` with `--set standalone.takeOver=true --wait`,"
+    " and then again without it"
+)
 
 
 async def find(clients: CliClients, run: Installation) -> tuple[Client, CommandLineSettings] | None:
@@ -37,6 +45,18 @@ async def find(clients: CliClients, run: Installation) -> tuple[Client, CommandL
             if described.namespace_info.id == run.temporal_namespace_id:
                 return client, settings
     return None
+
+
+async def needs_take_over(cluster: Cluster, namespace: str, installed: Installation | None) -> bool:
+    """True if the chart's single pod has replaced an installation with an external Temporal, and may not take over.
+
+    A failed `helm upgrade --atomic` leaves this state, if its watcher has taken the Lease before the rollback.
+    """
+    if installed is None or installed.is_run:
+        return False
+    commands = {workload.title: workload.command_line.split() for workload in await workloads.read(cluster)}
+    command = commands.get(f"Deployment {namespace}/c5c3-orders", [])
+    return "run" in command and "--take-over" not in command
 
 
 def report_unreachable(run: Installation, namespace: str) -> Check:
