@@ -1,7 +1,7 @@
 """Leader election by a Lease in the watcher's namespace.
 
-A Lease expires when this replica has seen it unchanged for its whole duration. That uses only the local monotonic
-clock, so clock skew has no effect. A brief overlap of two active replicas is harmless.
+A Lease expires when this replica has seen it unchanged for the duration that its holder has written. That uses only the
+local monotonic clock, so clock skew has no effect. A brief overlap of two active replicas is harmless.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from workflows.reconcile.naming import WATCHER_LEASE
 from workflows.reconcile.times import micro_time
 
 NAME = WATCHER_LEASE
+DURATION_SECONDS = 15.0
 
 _RELEASE_SECONDS = 3.0
 
@@ -44,7 +45,7 @@ class Leader:
         identity: str,
         installation: Installation | None = None,
         *,
-        duration: float = 15.0,
+        duration: float = DURATION_SECONDS,
         renew: float = 4.0,
     ) -> None:
         self.installation = installation or Installation()
@@ -57,6 +58,7 @@ class Leader:
         self._duration = duration
         self._renew = renew
         self._holder = ""
+        self._holders_duration = duration
         self._error: ClusterError | None = None
         self._last_written: Object | None = None
         self._is_failing = False
@@ -85,7 +87,10 @@ class Leader:
         """Gives the Lease back, so that another replica need not wait for it to expire."""
         with contextlib.suppress(ClusterError, TimeoutError):
             async with asyncio.timeout(_RELEASE_SECONDS):
-                await self._release()
+                while True:
+                    # A renewal that was canceled can still reach the API server, and then causes a conflict.
+                    with contextlib.suppress(Conflict):
+                        return await self._release()
 
     async def _release(self) -> None:
         lease = await self._cluster.get(LEASE, self._namespace, NAME)
@@ -169,18 +174,20 @@ class Leader:
         return self._is_free()
 
     def _is_free(self) -> bool:
-        return self._holder in ("", self._identity) or time.monotonic() - self._changed_at > self._duration
+        return self._holder in ("", self._identity) or time.monotonic() - self._changed_at > self._holders_duration
 
     def _observe(self, lease: Object) -> None:
         self.read_at = time.monotonic()
         if self._is_failing:
             self._is_failing = False
             _log.info("the Lease %s/%s is readable again", self._namespace, NAME)
-        holder = (lease.get("spec") or {}).get("holderIdentity") or ""
+        spec = lease.get("spec") or {}
+        holder = spec.get("holderIdentity") or ""
         is_new_holder = holder not in ("", self._holder)
         if is_new_holder and Installation.of(lease).is_run and not self.installation.is_run:
             _log.warning("%s (a `c5c3-orders run` process) is reconciling the orders: waiting for it to stop", holder)
         self._holder = holder
+        self._holders_duration = spec.get("leaseDurationSeconds") or self._duration
         version = lease["metadata"]["resourceVersion"]
         if version != self._version:
             self._version = version

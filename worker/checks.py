@@ -16,7 +16,7 @@ from typing import Any
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from worker.runtime import installation
-from worker.runtime.startup import CannotStart, has_crd, retry_transient_errors
+from worker.runtime.startup import CannotStart, has_crd, retry_transient_errors, startup_patience
 from worker.settings import WorkerSettings
 from workflows.api.kinds import (
     CERTIFICATE,
@@ -39,10 +39,16 @@ _POLL_SECONDS = 1.0
 
 
 async def check_cluster(
-    cluster: Cluster, settings: WorkerSettings, registry: Registry, *, patience: float = 30.0
+    cluster: Cluster, settings: WorkerSettings, registry: Registry, *, patience: float | None = None
 ) -> None:
     """Raises CannotStart if a required kind cannot be read, or if CobaltCore is serving the same cluster."""
+    if patience is None:
+        patience = startup_patience()
     await _wait_for_cluster(cluster, settings, patience)
+    await retry_transient_errors(partial(_check_kinds_and_cobaltcore, cluster, settings, registry), patience=patience)
+
+
+async def _check_kinds_and_cobaltcore(cluster: Cluster, settings: WorkerSettings, registry: Registry) -> None:
     needed = tuple(dict.fromkeys((*registry.definitions(), CONTROL_PLANE, KORC_PROJECT)))
     if missing := await _describe_missing_crds(cluster, needed, settings.operator_namespace):
         command = install_command(settings.serve_planes or "NAMESPACE", settings.operator_namespace)
@@ -130,17 +136,24 @@ async def wait_for_standalone_handover(
         await asyncio.sleep(_POLL_SECONDS)
 
 
-async def observe_lease_renewal(cluster: Cluster, namespace: str, name: str) -> tuple[str, bool]:
+async def observe_lease_renewal(
+    cluster: Cluster, namespace: str, name: str, *, until_expired: bool = False
+) -> tuple[str, bool]:
     """Returns the holder of the named Lease, and whether the Lease was renewed while this call polled it.
 
     The call takes ten seconds if the holder has stopped.
+
+    until_expired  poll for the Lease's whole duration, because a holder without the API server may work for that long
     """
     first = await _lease_spec(cluster, namespace, name)
     holder = str(first.get("holderIdentity") or "")
     if not holder:
         return "", False
     _log.info("checking whether %s is renewing the Lease %s/%s", holder, namespace, name)
-    end = asyncio.get_running_loop().time() + _RENEWED_WITHIN
+    seconds = _RENEWED_WITHIN
+    if until_expired:
+        seconds = max(seconds, first.get("leaseDurationSeconds") or 0)
+    end = asyncio.get_running_loop().time() + seconds
     while asyncio.get_running_loop().time() < end:
         await asyncio.sleep(_POLL_SECONDS)
         latest = await _lease_spec(cluster, namespace, name)

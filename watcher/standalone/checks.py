@@ -15,13 +15,12 @@ from watcher.standalone.lease import beside_external_message
 from worker.checks import observe_lease_renewal
 from worker.cli import FILES
 from worker.runtime.installation import Installation
-from worker.runtime.startup import CannotStart, ListResult, retry_transient_errors, try_list
+from worker.runtime.startup import CannotStart, ListResult, retry_transient_errors, startup_patience, try_list
 from worker.settings import WorkerSettings
 from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE
 from workflows.declaration.kind import Registry
 from workflows.reconcile.settings import install_command
 
-_PATIENCE_SECONDS = 30.0
 _OTHERS_SECONDS = 10.0
 
 _log = logging.getLogger("run")
@@ -31,8 +30,15 @@ async def check_prepared(
     cluster: Cluster, settings: WorkerSettings, registry: Registry, cluster_options: Sequence[str]
 ) -> None:
     """Raises CannotStart if our namespace or a CRD is missing. The message has the command that creates them."""
+    await _wait_for_cluster(cluster, settings.operator_namespace)
+    check = partial(_check_namespace_and_crds, cluster, settings, registry, cluster_options)
+    await retry_transient_errors(check, patience=startup_patience())
+
+
+async def _check_namespace_and_crds(
+    cluster: Cluster, settings: WorkerSettings, registry: Registry, cluster_options: Sequence[str]
+) -> None:
     namespace = settings.operator_namespace
-    await _wait_for_cluster(cluster, namespace)
     missing = []
     # Skip this check if the request fails, because the operator's role cannot read every namespace.
     with suppress(ClusterError):
@@ -52,7 +58,7 @@ async def check_prepared(
 async def _wait_for_cluster(cluster: Cluster, namespace: str) -> None:
     request = partial(cluster.get, LEASE, namespace, NAME)
     try:
-        await retry_transient_errors(request, patience=_PATIENCE_SECONDS, pause=3, longest_pause=3)
+        await retry_transient_errors(request, patience=startup_patience(), pause=3, longest_pause=3)
     except ClusterError as error:
         if error.status == 403:
             raise CannotStart(
@@ -80,13 +86,24 @@ class OtherInstallations:
         Without `take_over`, it also raises for an idle Lease of an installation with an external Temporal, because the
         workers of that installation may still be running.
         """
-        for lease in await self._list_other_leases():
+        await retry_transient_errors(partial(self._check, take_over=take_over), patience=startup_patience())
+
+    async def _check(self, *, take_over: bool) -> None:
+        try:
+            leases = await self._list_other_leases()
+        except ClusterError as error:
+            if error.status != 403:
+                raise
+            _log.warning("no permission to list leases: cannot detect installations in other namespaces")
+            self._may_list = False
+            return
+        for lease in leases:
             namespace = lease["metadata"]["namespace"]
             if not Installation.of(lease).is_run and not take_over:
                 raise CannotStart(
                     f"{beside_external_message(lease)}. If that installation was permanently removed, delete its Lease"
                 )
-            holder, renewed = await observe_lease_renewal(self._cluster, namespace, NAME)
+            holder, renewed = await observe_lease_renewal(self._cluster, namespace, NAME, until_expired=True)
             if renewed:
                 raise CannotStart(
                     f"{holder} is already reconciling the orders and renewing the Lease {namespace}/{NAME}: stop it,"
@@ -100,6 +117,7 @@ class OtherInstallations:
         The caller must then stop, because the other installation does not look for our Lease.
         """
         while True:
+            # Keep looking after a 403 too, because an API server that is restarting can deny a permitted request.
             with suppress(ClusterError):
                 for meta in (lease["metadata"] for lease in await self._list_other_leases()):
                     if meta["resourceVersion"] not in self._stopped:
@@ -109,12 +127,5 @@ class OtherInstallations:
     async def _list_other_leases(self) -> list[Object]:
         if not self._may_list:
             return []
-        try:
-            leases = (await self._cluster.list(LEASE, name=NAME))["items"]
-        except ClusterError as error:
-            if error.status != 403:
-                raise
-            _log.warning("no permission to list leases: cannot detect installations in other namespaces")
-            self._may_list = False
-            return []
+        leases = (await self._cluster.list(LEASE, name=NAME))["items"]
         return [lease for lease in leases if lease["metadata"]["namespace"] != self._namespace]

@@ -3,6 +3,9 @@
 Two active watchers are harmless, but two workers on different Temporals would fight over each order. So `run` waits
 only for another `run`, whose worker ends with its Lease. The workers of an external Temporal take no Lease, and may
 be running although their watcher's Lease has expired.
+
+In a pod, the Lease lasts longer, because giving it up means a restart that loses all workflow histories. A restarted
+container does not wait for it (`watcher.standalone.pod`). A process on a workstation would, so its Lease stays short.
 """
 
 from __future__ import annotations
@@ -15,12 +18,15 @@ from contextlib import suppress
 from datetime import UTC, datetime
 
 from activities.clients.kube.cluster import Cluster, Object
-from watcher.leader import NAME, Leader
+from watcher.leader import DURATION_SECONDS, NAME, Leader
+from watcher.standalone import pod
 from worker.runtime.installation import Installation
-from worker.runtime.startup import CannotStart
+from worker.runtime.startup import CannotStart, in_pod
 from worker.settings import LONGEST_STEP_SECONDS
 from workflows.reconcile import times
 
+_DURATION_IN_POD_SECONDS = 90.0
+"""The holder gives up after two thirds, which covers 45 s without the API server and the requests that then hang."""
 _WAKE_SECONDS = 0.25
 
 
@@ -33,7 +39,8 @@ class SoleLeader(Leader):
     def __init__(
         self, cluster: Cluster, namespace: str, identity: str, installation: Installation, *, take_over: bool
     ) -> None:
-        super().__init__(cluster, namespace, identity, installation)
+        duration = _DURATION_IN_POD_SECONDS if in_pod() else DURATION_SECONDS
+        super().__init__(cluster, namespace, identity, installation, duration=duration)
         self.has_waited = False
         self._take_over = take_over
         self._renewed_at = 0.0
@@ -90,7 +97,10 @@ class SoleLeader(Leader):
         if self._previous is None or self._is_failing:
             return f"waiting for {self._lease_description}"
         if Installation.of(self._previous).is_run:
-            return f"waiting for {self._lease_description}, which is held by another `c5c3-orders run`: {self._holder}"
+            return (
+                f"waiting for {self._lease_description}, which is held by another `c5c3-orders run`: {self._holder}."
+                f" If that process has crashed, the Lease expires within {self._holders_duration:g} s"
+            )
         return (
             f"waiting for {self._lease_description}, which {self._holder} holds:"
             " stop that installation's watchers and workers"
@@ -113,7 +123,7 @@ class SoleLeader(Leader):
             return False
         if not Installation.of(lease).is_run and not self._take_over:
             raise CannotStart(beside_external_message(lease))
-        return self._is_free()
+        return self._is_free() or pod.have_same_uid(self._holder, self._identity)
 
 
 async def _pause(seconds: float) -> float:

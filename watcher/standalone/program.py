@@ -2,7 +2,7 @@
 
 Worker, watcher and the Lease's renewal share one event loop, so the worker cannot outlive the Lease, even if the
 process is killed or suspended. A requested stop lets running steps finish and then releases the Lease. A failure ends
-the process at once and lets the Lease expire, which leaves time for the requests that are under way.
+the process at once and keeps the Lease, so that a standby does not start while requests are under way.
 """
 
 from __future__ import annotations
@@ -10,11 +10,8 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import logging
-import os
 import signal
-import socket
 import sys
-import uuid
 from collections.abc import Awaitable, Coroutine
 from typing import Any, NoReturn
 
@@ -29,7 +26,7 @@ from watcher import metrics
 from watcher import program as watcher
 from watcher.health import Health
 from watcher.queue.signals import TemporalSignaller
-from watcher.standalone import startup_warnings
+from watcher.standalone import pod, startup_warnings
 from watcher.standalone.checks import OtherInstallations, check_prepared
 from watcher.standalone.lease import SoleLeader
 from watcher.standalone.server import (
@@ -47,7 +44,7 @@ from worker import program as worker
 from worker.cli import kubeconfig
 from worker.runtime import release, start, temporal
 from worker.runtime.installation import RUN, Installation
-from worker.runtime.startup import CannotStart, StopRequested, on_stop_signal, run_or_cancel_on_stop
+from worker.runtime.startup import CannotStart, StopRequested, in_pod, on_stop_signal, run_or_cancel_on_stop
 from worker.runtime.telemetry import providers
 from workflows.declaration.kind import Registry
 from workflows.registry import served_kinds
@@ -77,7 +74,7 @@ class _StandaloneProcess:
         self._settings = settings
         self._options = options
         self._telemetry = telemetry
-        self._identity = f"run@{socket.gethostname()}#{uuid.uuid4().hex[:8]}"
+        self._identity = pod.new_identity(pod.claim_uid())
         self._stop = asyncio.Event()
         self._worker_readiness = worker.Readiness()
         self._watcher_health = Health()
@@ -155,11 +152,10 @@ class _StandaloneProcess:
         take_over = self._options.take_over
         others = OtherInstallations(cluster, namespace)
         await others.check(take_over=take_over)
-        in_pod = "KUBERNETES_SERVICE_HOST" in os.environ
         installation = Installation(
             RUN,
             temporal_namespace=self._settings.temporal_namespace,
-            login="" if in_pod else "kubeconfig",
+            login="" if in_pod() else "kubeconfig",
             operator_version=release.version(),
             served_planes=self._settings.serve_planes or "",
         )

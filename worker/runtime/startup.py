@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+import os
 import signal
 from collections.abc import Awaitable, Callable, Coroutine
 from enum import Enum, auto
@@ -17,6 +18,8 @@ from workflows.api.kinds import Kind
 _log = logging.getLogger(__name__)
 T = TypeVar("T")
 
+_PATIENCE_SECONDS = 30.0
+
 
 class CannotStart(Exception):
     """The program must not, or cannot, start. The message is one sentence with the remedy."""
@@ -24,6 +27,19 @@ class CannotStart(Exception):
 
 class StopRequested(Exception):
     """A stop was requested during startup."""
+
+
+def in_pod() -> bool:
+    return "KUBERNETES_SERVICE_HOST" in os.environ
+
+
+def startup_patience() -> float:
+    """Returns for how many seconds the start checks wait for the API server.
+
+    A pod waits without a limit, because the kubelet would delay each restart for longer. Elsewhere, a person is waiting
+    for the error.
+    """
+    return math.inf if in_pod() else _PATIENCE_SECONDS
 
 
 async def retry_transient_errors(

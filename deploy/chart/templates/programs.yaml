@@ -93,6 +93,8 @@ spec:
             {{- end }}
             {{- if $standalone }}
             {{- include "c5c3.variable" (list "TMPDIR" "/dev/shm") | nindent 12 }}
+            # Lets a restarted container take its Lease back without waiting for it to expire.
+            - {name: OPERATOR_POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
             {{- end }}
             {{- with $program.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:

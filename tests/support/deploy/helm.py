@@ -93,9 +93,9 @@ def notes(helm: Helm, values: Object, folder: Path, chart: Path = PRODUCT) -> st
 
 
 def variables(deployment: Object) -> dict[str, str]:
-    """The program's environment variables."""
+    """The program's environment variables, except those from the downward API."""
     (container,) = deployment["spec"]["template"]["spec"]["containers"]
-    return {one["name"]: one["value"] for one in container["env"]}
+    return {one["name"]: one["value"] for one in container["env"] if "valueFrom" not in one}
 
 
 def merged(*values: Object) -> Object:

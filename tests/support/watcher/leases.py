@@ -12,12 +12,13 @@ from activities.clients.kube.cluster import Cluster
 
 
 class Leases:
-    """The part of an API server that a Lease needs, with its conflicts. `down` makes it refuse."""
+    """The part of an API server that a Lease needs, with its conflicts. `down` makes it refuse, or hang."""
 
     def __init__(self) -> None:
         self.lease: dict[str, Any] | None = None
         self.down: set[str] = set()
         self.status = 0
+        self.hangs = False
         self.reads = 0
         self._versions = itertools.count(1)
 
@@ -57,4 +58,6 @@ class _Seen:
     async def _ask(self) -> None:
         await asyncio.sleep(0.001)
         if self._who in self._leases.down:
+            if self._leases.hangs:
+                await asyncio.sleep(3600)
             raise ClusterError("reading", self._leases.status, "ClientConnectorError", "")

@@ -11,6 +11,7 @@ from tests import ROOT
 from tests.support.deploy.chart_values import ENCRYPTED, EVERYTHING
 from tests.support.deploy.helm import NEEDED, PRODUCT, STANDALONE, Helm, Object, merged, named, notes, variables
 from tests.support.pages import blocks
+from watcher.standalone.pod import UID_VARIABLE
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -55,6 +56,11 @@ def test_standalone_pod_has_the_environment_variables_of_worker_and_watcher(exte
             both[name] = value
     del both["C5C3_TEMPORAL_ADDRESS"], both["C5C3_LEADER_ELECTION"]
     assert variables(standalone[POD]) == {**both, "TMPDIR": "/dev/shm"}
+
+
+def test_standalone_pod_gets_its_uid_from_the_downward_api(standalone) -> None:
+    uid = {"name": UID_VARIABLE, "valueFrom": {"fieldRef": {"fieldPath": "metadata.uid"}}}
+    assert uid in container(standalone[POD])["env"]
 
 
 def test_standalone_pod_has_the_workers_scheduling_and_security_settings(external, standalone) -> None:

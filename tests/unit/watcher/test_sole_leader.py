@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
+import sys
 import time
+import uuid
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from tests import ROOT
 from tests.support import clock
 from tests.support.watcher.leases import Leases
 from watcher.leader import NAME, Leader
-from watcher.standalone import lease
+from watcher.standalone import lease, pod
 from watcher.standalone.lease import SoleLeader
 from worker.runtime.installation import EXTERNAL, RUN, Installation
 from worker.runtime.startup import CannotStart
@@ -22,8 +26,19 @@ from workflows.reconcile.times import micro_time
 SYSTEM = "c5c3-system"
 
 
+@pytest.fixture(autouse=True)
+def _on_a_workstation(monkeypatch):
+    monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
+
+
 def run(leases: Leases, name: str, *, take_over: bool = False) -> SoleLeader:
     return SoleLeader(leases.seen_by(name), SYSTEM, name, Installation(RUN), take_over=take_over)
+
+
+def run_in_pod(leases: Leases, name: str) -> SoleLeader:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("KUBERNETES_SERVICE_HOST", "10.96.0.1")
+        return run(leases, name)
 
 
 async def acquire(leader: SoleLeader) -> float:
@@ -63,6 +78,110 @@ async def test_run_command_that_cannot_renew_its_lease_stops_before_the_next_one
     cause, stopped = await keeping
     assert "could not be renewed" in cause
     assert await second > stopped + 4
+
+
+@pytest.mark.parametrize("failure", [0, 403, 429, 500, 503, "hangs"])
+@pytest.mark.parametrize("after", [0.1, 1.9])
+@clock.virtual
+async def test_pod_keeps_its_lease_through_45_seconds_without_the_api_server(failure, after) -> None:
+    leases = Leases()
+    first = run_in_pod(leases, "first")
+    await acquire(first)
+    keeping = asyncio.create_task(first.keep())
+    await asyncio.sleep(after)
+    leases.hangs = failure == "hangs"
+    leases.status = failure
+    leases.down.add("first")
+    await asyncio.sleep(45)
+    leases.down.clear()
+    await asyncio.sleep(120)
+    assert not keeping.done()
+    await end(keeping)
+
+
+@pytest.mark.parametrize(("start", "seconds"), [(run, 15), (run_in_pod, 90)])
+@clock.virtual
+async def test_lease_lasts_longer_in_a_pod_and_is_renewed_as_often(start, seconds) -> None:
+    leases = Leases()
+    first = start(leases, "first")
+    await acquire(first)
+    keeping = asyncio.create_task(first.keep())
+    await asyncio.sleep(21)
+    assert leases.lease["spec"]["leaseDurationSeconds"] == seconds
+    assert leases.lease["metadata"]["resourceVersion"] == "11"
+    await end(keeping)
+
+
+@pytest.mark.parametrize("contender", ["workstation", "pod", "watcher"])
+@pytest.mark.parametrize("hangs", [False, True])
+@clock.virtual
+async def test_pod_that_is_cut_off_stops_before_any_contender_takes_its_lease(contender, hangs) -> None:
+    leases = Leases()
+    first = run_in_pod(leases, "first")
+    await acquire(first)
+    keeping = asyncio.create_task(first.keep())
+    if contender == "watcher":
+        second, waiting = watcher(leases)
+    else:
+        second = run_in_pod(leases, "second") if contender == "pod" else run(leases, "second")
+        waiting = asyncio.create_task(acquire(second))
+    await asyncio.sleep(10)
+
+    leases.hangs = hangs
+    leases.down.add("first")
+    assert "could not be renewed for 60 s" in await keeping
+    await asyncio.sleep(LONGEST_STEP_SECONDS)
+    assert not second.leading
+    await asyncio.sleep(15)
+    assert second.leading
+    await end(waiting)
+
+
+@clock.virtual
+async def test_pod_waits_only_for_the_short_lease_of_a_crashed_workstation_process() -> None:
+    leases = Leases()
+    crashed = await acquire(run(leases, "first"))
+    assert 15 < await acquire(run_in_pod(leases, "second")) - crashed < 17
+
+
+@pytest.mark.parametrize(
+    ("holders_uid", "uid", "waits"),
+    [("one", "one", False), ("one", "two", True), ("one", "", True), ("", "one", True), ("", "", True)],
+)
+@clock.virtual
+async def test_only_a_process_with_the_holders_pod_uid_takes_the_lease_at_once(holders_uid, uid, waits) -> None:
+    """All these identities have the same host name."""
+    leases = Leases()
+    crashed = await acquire(run_in_pod(leases, pod.new_identity(holders_uid)))
+    waited = await acquire(run_in_pod(leases, pod.new_identity(uid))) - crashed
+    assert waited > 90 if waits else waited < 1
+    assert leases.lease["spec"]["leaseTransitions"] == 2
+
+
+def test_only_the_first_process_in_a_pod_gets_its_uid(monkeypatch) -> None:
+    uid = str(uuid.uuid4())
+    monkeypatch.setenv(pod.UID_VARIABLE, uid)
+    assert [pod.claim_uid(), pod.claim_uid()] == [uid, ""]
+
+
+def test_pod_uid_is_free_again_once_its_process_has_exited(monkeypatch) -> None:
+    uid = str(uuid.uuid4())
+    monkeypatch.setenv(pod.UID_VARIABLE, uid)
+    script = "from watcher.standalone import pod; assert pod.claim_uid()"
+    subprocess.run([sys.executable, "-c", script], cwd=ROOT, check=True)
+    assert pod.claim_uid() == uid
+
+
+@clock.virtual
+async def test_successor_of_a_stopped_pod_starts_at_once_even_if_a_late_renewal_disturbs_the_release() -> None:
+    leases = Leases()
+    first = run_in_pod(leases, "first")
+    stopped = await acquire(first)
+    releasing = asyncio.create_task(first.release())
+    await asyncio.sleep(0.0015)  # between its read and its write
+    leases.write(leases.lease)
+    await releasing
+    assert await acquire(run_in_pod(leases, "second")) - stopped < 1
 
 
 @clock.virtual
