@@ -5,8 +5,8 @@ that disables the child records the result in an annotation. The record stays un
 
 K-ORC makes the resource match the child's whole spec. Unlike an order's writes
 (`workflows.keystone.provision.updates`), this one does not wait for a name or URL that was changed manually to be
-changed back, because the access has to be revoked. A project keeps its tags and its description: each write to it
-follows an import, and carries both as imported.
+changed back, because the access has to be revoked. A user keeps its description, and a project also its tags: each
+write to them follows an import, and carries these as imported.
 """
 
 from __future__ import annotations
@@ -188,7 +188,7 @@ def _read_and_disable(what: str, child: Child, request: str, children: Manifests
     is_enabled_by_hand = _enabled_state_of(probe) is not StateBeforeLockout.DISABLED and adoption.declares_disabled(
         child
     )
-    if is_enabled_by_hand and not adoption.manual_project_changes(child, probe):
+    if is_enabled_by_hand and not adoption.manual_changes(child, probe):
         return _wake_to_disable(what, child, probe, children, seen)
     disable = _disable(child, _state_to_record(child, reported=probe), request, children, probe)
     return access_pending(
@@ -323,7 +323,7 @@ def _verify_404(what: str, child: Child, children: Manifests, seen: Observed) ->
     if isinstance(probe, LockoutProgress):
         return probe
     wake_up = force_korc_retry(child, seen.now)
-    if change := adoption.manual_project_changes(child, probe):
+    if change := adoption.manual_changes(child, probe):
         wake_up = patch(reference_to(child), {"spec": {"resource": change}})
     return access_pending(
         what,
@@ -351,7 +351,7 @@ def _patch_enabled(
 
     It also sets the ControlPlane's current `cloudCredentialsRef`, because a frozen order does not keep that up to date.
     """
-    by_hand = adoption.manual_project_changes(child, probe) if probe else {}
+    by_hand = adoption.manual_changes(child, probe) if probe else {}
     change = {
         "metadata": {"annotations": {**(annotations or {}), MISSED: None}},
         "spec": {"cloudCredentialsRef": children.plane.managed_cred_ref, "resource": {**by_hand, "enabled": enabled}},

@@ -7,6 +7,8 @@ password is an ordinary generation (`workflows.logins.passwords`), which the ord
 
 from __future__ import annotations
 
+from functools import partial
+
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_USER, SECRET
 from workflows.api.lockout import Lockout
@@ -17,7 +19,7 @@ from workflows.keystone.provision import adoption
 from workflows.lockout import disabling
 from workflows.lockout.disabling import StateBeforeLockout
 from workflows.logins import passwords
-from workflows.reconcile.decision import WriteOperation, patch, write
+from workflows.reconcile.decision import Write, WriteOperation, patch, write
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Observed, reference_to
 
@@ -110,14 +112,20 @@ def _replace_password(
             what, "K-ORC has not reported the status of the user's password yet", user, children, seen
         )
     if current < number:
-        change = {
-            "metadata": {"annotations": {passwords.GENERATION: str(number), disabling.MISSED: None}},
-            "spec": {"resource": {"passwordRef": children.name(f"{passwords.STEM}{number}")}},
-        }
-        replacing = patch(reference_to(user), change)
-        return disabling.update_if_resource_exists(what, message, user, lambda _probe: replacing, children, seen)
+        replacing = partial(_patch_password, user, number, children)
+        return disabling.update_if_resource_exists(what, message, user, replacing, children, seen)
     if not passwords.is_applied(children, user, current):
         return disabling.wait_for_korc(what, "Keystone does not have the user's new password yet", user, children, seen)
     if superseded := passwords.delete_other_generations(children, current, seen):
         return access_pending(what, message, superseded)
     return None
+
+
+def _patch_password(user: Child, number: int, children: Manifests, probe: Child | None) -> Write:
+    """Returns the patch that sets this generation's password, and keeps the description that `probe` has read."""
+    manual = adoption.manual_changes(user, probe) if probe else {}
+    change = {
+        "metadata": {"annotations": {passwords.GENERATION: str(number), disabling.MISSED: None}},
+        "spec": {"resource": {**manual, "passwordRef": children.name(f"{passwords.STEM}{number}")}},
+    }
+    return patch(reference_to(user), change)

@@ -131,6 +131,23 @@ async def test_rotation_gives_a_disabled_user_a_new_password_without_enabling_it
     await story.holds_in_the_end()
 
 
+@pytest.mark.parametrize("order", ["user", "service"])
+@story_test
+async def test_rotation_keeps_the_description_that_an_administrator_gave_a_user(story, order):
+    ref, name = (story.part("one", "user"), "one-user") if order == "user" else (story.service, "billing")
+    await story.order(story.service, account={"project": {"name": "billing", "create": True}, "roles": ["member"]})
+    await story.turns(16, 1)
+    user = story.keystone.rows[story.keystone.id_of("User", name)]
+    # K-ORC can report 1,024 characters, but accepts only 255.
+    for generation, description in enumerate(["Ask Ann", "Ask Ann", "é" * 1024, ""], 2):
+        user.fields["description"], password = description, user.secret
+        await (story.edit(ref, passwordGeneration=generation) if order == "user" else rotated_by_hand(story, ref))
+        await story.turns(12, 1)
+        assert (user.fields["description"], user.secret != password) == (description[:255], True)
+        assert ready(await story.world.live(ref))
+    await story.holds_in_the_end()
+
+
 @story_test
 async def test_user_whose_description_is_too_long_for_korc_is_not_rotated_until_it_is_shortened(story):
     ref, user = story.part("one", "user"), story.keystone.rows[story.keystone.id_of("User", "one-user")]

@@ -252,6 +252,19 @@ async def test_undo_reports_a_role_that_the_plane_no_longer_allows_as_not_back(s
     assert (await undone(story))["KeystoneRoleAssignment one-role"].startswith("RoleNotAllowed")
 
 
+@story_test
+async def test_revoked_user_keeps_its_description(story):
+    user = story.keystone.rows[story.keystone.id_of("User", "one-user")]
+    user.fields["description"] = "Ask Ann"
+    assert await followed(story) == 0
+    assert (user.fields["enabled"], user.fields["description"]) == (False, "Ask Ann")
+
+    user.fields["description"] = "Incident 7"
+    assert await undone(story) == {}
+    await one_pass(story)
+    assert (user.fields["enabled"], user.fields["description"]) == (True, "Incident 7")
+
+
 def project_row(story, name="one-project"):
     return story.keystone.rows[story.keystone.id_of("Project", name)].fields
 

@@ -3,7 +3,8 @@
 K-ORC would undo any manual change (*drift*) at that write, so drift is handled in one of two ways:
 
 - A changed name, type, interface or URL blocks the write until an administrator reverts it.
-- `enabled`, a project's tags, and a project's description that the order does not set are copied to the child.
+- `enabled`, a project's tags, and a project's or user's description that the order does not set are copied to the
+  child.
 
 Each check returns None if the write may proceed, and otherwise the state to report instead.
 """
@@ -86,12 +87,12 @@ def _check_fields(probed: ManagedResource, child: Child, wanted: Body, seen: Obs
 
 
 def _copy_to_child(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
-    """Copies `enabled`, and a project's tags and description, from Keystone to the child. Returns None if they agree.
+    """Copies `enabled`, the description and a project's tags from Keystone to the child. Returns None if they agree.
 
     Otherwise the next write would make K-ORC undo an administrator's change. For the same reason, one write has all.
     """
     probe = probed.live_probe(seen)
-    change = adoption.manual_project_changes(child, probe)
+    change = adoption.manual_changes(child, probe)
     if "description" in probed.child["spec"]["resource"]:
         # Do not copy the description from Keystone, because the order's spec sets its own.
         change.pop("description", None)
@@ -114,10 +115,7 @@ def _copy_to_child(probed: ManagedResource, child: Child, wanted: Body, seen: Ob
     if differs:
         change["enabled"] = enabled
     copy = patch(reference_to(child), {"spec": {"resource": change}})
-    message = (
-        f"Copying the project's tags and description from Keystone to {mention(wanted)}, so that K-ORC does not"
-        " overwrite them."
-    )
+    message = f"Copying manual changes from Keystone to {mention(wanted)}, so that K-ORC does not overwrite them."
     return ChildState(phase=Phase.WAITING, message=message, writes=(copy,), child=child)
 
 

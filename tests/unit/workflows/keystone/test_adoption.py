@@ -278,7 +278,7 @@ def test_description_comes_from_the_order_or_else_stays() -> None:
     assert (WriteOperation.APPLY, "child") in writes(
         decide(wanted, described, found(probe_for(wanted, described), description="manual"))
     )
-    assert not adoption.manual_project_changes(USER, found(USER, description="manual"))
+    assert adoption.manual_changes(USER, found(USER, description="manual")) == {"description": "manual"}
 
 
 def test_child_that_cannot_adopt_anything_new_is_updated_without_a_probe() -> None:
