@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import time
 import tomllib
 
@@ -11,11 +12,12 @@ import requests
 
 from tests import ROOT
 from tests.pods import node
-from tests.pods.cluster import KUBECTL, PLANE
+from tests.pods.cluster import KUBECTL, PLANE, order
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.timeout(600)
 
+OUTAGE_SECONDS = 45
 EXTERNAL_TEMPORAL = {
     "temporal": {"address": f"{node.ADDRESS}:{node.PORTS['temporal']}"},
     # The projects then wait for their runs as long as 400 orders do at the default rate.
@@ -63,6 +65,31 @@ def restarts(cluster):
     return [pod["status"]["containerStatuses"][0]["restartCount"] for pod in cluster.pods()]
 
 
+def container(cluster):
+    (pod,) = cluster.pods()
+    return pod["status"]["containerStatuses"][0]
+
+
+def log(cluster):
+    return cluster.sh(f"{KUBECTL} logs deployment/c5c3-orders")
+
+
+def holder(cluster):
+    return cluster.sh(f"{KUBECTL} get lease c5c3-orders-watcher -o jsonpath='{{.spec.holderIdentity}}'")
+
+
+async def crash(cluster):
+    """Kills the single pod's container, and waits until the next one is running."""
+    before = container(cluster)
+    node.kill_container(before["containerID"])
+    await until(
+        lambda: container(cluster),
+        lambda now: now["restartCount"] > before["restartCount"] and "running" in now["state"],
+        seconds=180,
+        every=1,
+    )
+
+
 class TestOnePod(EitherMode):
     in_pod = f"{KUBECTL} exec deployment/c5c3-orders --"
 
@@ -80,6 +107,48 @@ class TestOnePod(EitherMode):
         installed = set(cluster.sh(f"{self.in_pod} ls {files}/.. /usr/bin").split())
         assert "temporalio" in installed
         assert not installed & {"pip", "pip3", "setuptools", "hatchling", "pytest"}
+
+    def test_temporal_cli_in_the_pod_reaches_the_built_in_server(self, cluster):
+        workflow = "KeystoneProject:books/shelf-0"
+        assert workflow in cluster.sh(f"{self.in_pod} temporal workflow list")
+        cluster.sh(f"{self.in_pod} temporal workflow signal --workflow-id {workflow} --name resync")
+
+    @pytest.mark.parametrize(
+        ("outage", "part"), [(node.suspended, "etcd"), (node.killed, "management")], ids=["hangs", "killed"]
+    )
+    async def test_pod_survives_an_outage_of_the_api_server_and_finishes_an_order(self, cluster, outage, part):
+        before = holder(cluster), restarts(cluster)
+        name = f"without-{part}"
+        async with node.suspended(cluster.stack, "korc"):  # so that the order cannot finish before the outage
+            cluster.sh("kubectl create -f -", as_tenant=True, stdin=json.dumps(order("KeystoneProject", name, PLANE)))
+            await until(lambda: cluster.get(f"ksproj/{name}").get("status"), every=1)
+            async with outage(cluster.stack, part):
+                await asyncio.sleep(OUTAGE_SECONDS)
+        cluster.sh(f"c5c3-orders wait ksproj/{name} -n books --timeout 5m", as_tenant=True)
+        cluster.sh(f"{KUBECTL} rollout status deployment --timeout=3m")
+        assert (holder(cluster), restarts(cluster)) == before
+
+    async def test_restarted_container_takes_the_lease_at_once_and_a_second_process_in_the_pod_does_not(self, cluster):
+        first = holder(cluster)
+        second = "C5C3_HTTP_ADDRESS=127.0.0.1:8081 c5c3-orders run > /dev/shm/second.log 2>&1 &"
+        cluster.sh(f"{self.in_pod} sh -c '{second}'")
+        read = f"{self.in_pod} cat /dev/shm/second.log"
+        await until(lambda: cluster.sh(read), lambda text: "held by another" in text, seconds=120, every=1)
+        assert holder(cluster) == first
+
+        await crash(cluster)
+        await until(lambda: log(cluster), lambda text: "serving orders" in text, seconds=180, every=1)
+        assert "held by another" not in log(cluster)
+        assert holder(cluster) != first
+
+    async def test_container_that_starts_without_the_api_server_waits_for_it(self, cluster):
+        (before,) = restarts(cluster)
+        with node.dropping(node.PORTS["management"]):
+            await crash(cluster)
+            await until(lambda: log(cluster), lambda text: "waiting for the management" in text, seconds=120, every=1)
+            await asyncio.sleep(OUTAGE_SECONDS)
+        await until(lambda: log(cluster), lambda text: "serving orders" in text, seconds=180, every=1)
+        assert restarts(cluster) == [before + 1]
 
 
 class TestExternalTemporal(EitherMode):
