@@ -228,6 +228,12 @@ class QuotaEndpoints(Model):
     network: str = ""
 
 
+@replayed
+def _is_empty(model: Model) -> bool:
+    """True if the model has only defaults. It is then not serialized, because every step's input has the spec."""
+    return model == type(model)()
+
+
 class NamespaceAssignment(Model):
     """Allows orders on one cluster, from one namespace or from all that match a prefix such as `pr-*`."""
 
@@ -237,7 +243,7 @@ class NamespaceAssignment(Model):
     allowed_groups: tuple[Group, ...] = ()
     allowed_projects: tuple[AllowedProject, ...] = ()
     allow_catalog_entries: bool = False
-    quotas: Quotas = Quotas()
+    quotas: Quotas = Field(Quotas(), exclude_if=_is_empty)
 
     @property
     @replayed
@@ -255,4 +261,4 @@ class ControlPlaneSpec(Model):
     services: Services = Services()
     korc: Korc = Korc()
     namespace_assignments: tuple[NamespaceAssignment, ...] = ()
-    quota_endpoints: QuotaEndpoints = QuotaEndpoints()
+    quota_endpoints: QuotaEndpoints = Field(QuotaEndpoints(), exclude_if=_is_empty)

@@ -214,7 +214,9 @@ async def test_twenty_projects_cause_one_failed_login_after_the_admin_password_i
         # K-ORC would log in too, and the ControlPlane's next probe would then stop all orders.
         async with stage.without("korc"):
             previous = site.admin.password
-            await site.admin.change_password()
+            # A running worker would keep its token, which the services accept until their caches expire.
+            async with stage.without("worker"):
+                await site.admin.change_password()
             try:
                 await assign(site, "compute.cores=8", "volume.gigabytes=5")
                 for order in orders:
