@@ -159,7 +159,7 @@ def _objects(tenant: Tenant, plane: ControlPlane, role: str) -> Iterator[tuple[K
         declared = REGISTRY[kind.kind]
         ref = OrderRef(kind=kind.kind, cluster="", namespace=NAMESPACE, name=name)
         children[kind] = Manifests(declared.marks(ref, ""), plane)
-        conditions = [_condition(each, "True") for each in ("Ready", *declared.condition_types)]
+        conditions = [_condition(each, "True") for each in ("Ready", *declared.condition_types_of({}))]
         order = {
             "metadata": {"namespace": NAMESPACE, "name": name, "finalizers": [finalizer(kind.kind)]},
             "spec": {"controlPlaneRef": {"namespace": plane.namespace, "name": plane.metadata.name}, **spec},

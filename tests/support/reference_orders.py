@@ -72,7 +72,7 @@ def scoped_login(plane_ns: str, password: str) -> dict[str, str]:
 
 async def report(order: Order, refusal: str = "", **fields: Any) -> Order:
     """Writes a Ready status, or one with this reason."""
-    pairs = zip((*order.kind.condition_types, "Ready"), (*READY[order.ref.kind], "AllReady"), strict=True)
+    pairs = zip((*order.kind.condition_types_of({}), "Ready"), (*READY[order.ref.kind], "AllReady"), strict=True)
     shared = {"status": str(not refusal), "message": "", "observedGeneration": 1, "lastTransitionTime": ago(hours=1)}
     conditions = [{"type": type_, "reason": refusal or reason, **shared} for type_, reason in pairs]
     await order.set_status(conditions=conditions, observedGeneration=1, **fields)
