@@ -175,6 +175,7 @@ async def unassign(
     namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.has_parts)]
     remaining = _remaining_services(ControlPlane.model_validate(plane), [*namespaces, *withdraw_services])
     remaining += [f"warning: {text}" for text in AssignmentEditor.of(plane).left_under_prefix(entries)]
+    remaining += _absent_quotas(edited, with_quotas)
     return edited, [*_consequence_notes(edited), *remaining, *_managing_tool_warning(edited, plane)]
 
 
@@ -381,6 +382,13 @@ def _consequence_notes(edited: EditResult) -> list[str]:
             " OpenStack, and new projects get the cloud's defaults."
         )
     return notes
+
+
+def _absent_quotas(edited: EditResult, entries: Sequence[Assignment]) -> list[str]:
+    """Warns about each quota to remove that none of the entries had, because its key may be misspelled."""
+    removed = {name for change in edited.changes for name in change.removed_quotas}
+    named = dict.fromkeys(quota.name for entry in entries for quota in entry.quotas)
+    return [f"warning: there was no quota {name} to remove" for name in named if name not in removed]
 
 
 def _remaining_services(plane: ControlPlane, namespaces: Sequence[str]) -> list[str]:

@@ -370,11 +370,14 @@ def _reject_addition_to_prefix(entry: Entry, prefix: Entry) -> None:
     """Raises CommandError if an apparent addition, such as `pr-17 --group ops`, would remove all roles."""
     is_addition = _allowed_groups(entry) or _projects(entry) or entry.get("allowCatalogEntries") or entry.get("quotas")
     if is_addition and _roles(prefix) and not _roles(entry):
-        with_roles = shlex.quote(f"{_qualified_namespace(entry)}={','.join(_roles(prefix))}")
+        words = [f"{_qualified_namespace(entry)}={','.join(_roles(prefix))}"]
+        for quota in quotas.of_entry(prefix):
+            if quota.name in quotas.lost(prefix, entry):
+                words += ["--quota", str(quota)]
         raise CommandError(
             f"nothing was changed, because a new entry for {_qualified_namespace(entry)} would override"
             f" {_qualified_namespace(prefix)}, which has {_describe_permissions(prefix)}. Repeat the command with"
-            f" everything that the namespace should keep, as in {with_roles}"
+            f" everything that the namespace should keep, as in {shlex.join(words)}"
         )
 
 

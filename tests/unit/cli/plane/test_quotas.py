@@ -177,7 +177,7 @@ async def test_quota_is_stored_as_meant_and_its_removal_leaves_no_empty_map(site
         ("assign", "books --quota compute.cores=1 --quota compute.cores=2", "given twice: 1 and 2"),
         ("assign", "--quota compute.cores=1", "followed by NAMESPACE"),
         ("assign", "--allow-services books --quota compute.cores=1", "--quota needs a NAMESPACE"),
-        ("assign", "pr-17 --quota compute.cores=1", "as in pr-17=member"),
+        ("assign", "pr-17 --quota compute.cores=1", "as in pr-17=member --quota compute.ram=512"),
         ("unassign", "pr-* --quota compute.cores=4", "without a limit: --quota compute.cores"),
         ("unassign", "pr-* --quota compute.cores,ram", "Repeat --quota"),
         ("unassign", "pr-17 --quota compute.cores", "Remove the quota from the prefix"),
@@ -205,6 +205,9 @@ async def test_unassign_removes_only_the_named_key(site):
     await site.edit(namespaceAssignments=[{"namespace": "books", "quotas": limits}])
     result = await site.run("unassign", "books --quota compute.ram --quota network.router --quota volume.a -o json")
     assert json.loads(result.stdout)["changes"][0]["removedQuotas"] == ["compute.ram", "network.router"]
+    assert [line for line in result.stderr.splitlines() if "warning" in line] == [
+        "warning: there was no quota volume.a to remove"
+    ]
     assert site.books == {"namespace": "books", "quotas": {"compute": {"cores": 1}, "misspelled": 4}}
 
 
