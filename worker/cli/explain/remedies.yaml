@@ -233,9 +233,10 @@
             more than a value. None of that service's listed values were set.
           who: platform
           help: >-
-            Correct the key or the value in the ControlPlane's namespace assignment, or ask the team to reduce its
-            usage. For HTTP 403, check that the service's policy lets the ControlPlane's admin update quotas. The
-            request is retried at least every ten minutes, and the project remains usable.
+            Remove a misspelled key from the namespace assignment, with `--quota` of the command `plane unassign`. If
+            the usage is too high, raise the value or ask the team to reduce its usage. For HTTP 403, check that
+            the service's policy lets the ControlPlane's admin update quotas. The request is retried at least every ten
+            minutes, and the project remains usable.
           see: how-to/quotas.md#troubleshooting
         QuotasIgnored:
           meaning: A service accepted the request, but reports other values. Nova does this if it uses unified limits.
