@@ -44,7 +44,7 @@ def test_standalone_mode_replaces_worker_and_watcher_with_one_pod_and_keeps_othe
     assert standalone.keys() - external.keys() == {POD, ("Service", "c5c3-orders-metrics")}
     assert {kind for kind, _ in external.keys() - standalone.keys()} == {"Deployment", "Service", "PodDisruptionBudget"}
     changed = [key for key in standalone.keys() & external.keys() if standalone[key] != external[key]]
-    assert changed == [("NetworkPolicy", "c5c3-orders")]
+    assert sorted(changed) == [("NetworkPolicy", "c5c3-orders"), ("NetworkPolicy", "c5c3-orders-openstack")]
     assert standalone[POD]["spec"]["replicas"] == 1
     assert standalone[POD]["spec"]["strategy"] == {"type": "Recreate"}
 
