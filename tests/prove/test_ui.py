@@ -1,4 +1,4 @@
-"""Temporal's UI in a browser: the steps of Ready orders, and a waiting database.
+"""Temporal's UI in a browser: the steps of Ready orders, a waiting database, and its teardown.
 
 C5C3_E2E_PICTURES   a folder for the screenshots; the source of those in `docs/images`
 """
@@ -13,7 +13,7 @@ import pytest
 
 from deploy.local import kube
 from tests.support.stack import browser
-from tests.support.stack.databases import estate
+from tests.support.stack.databases import estate, sealed
 from tests.support.stack.services import Service, account, catalog
 from tests.support.stack.stage import Stage, unique, until
 from tests.support.stack.tenants import Tenants
@@ -78,3 +78,34 @@ async def test_ui_shows_what_a_database_order_waits_for(real_stack: Stage) -> No
         await order.is_ready()
         await order.delete()
         await order.gone()
+
+
+@pytest.mark.row("T08")
+async def test_ui_shows_the_compensations_of_a_database_and_the_one_that_waits(
+    real_stack: Stage, tmp_path: Path
+) -> None:
+    compensations = (
+        "revoke_database_users",
+        "stop_database_renewal",
+        "drop_or_retain_schema",
+        "delete_database_secret",
+    )
+    async with estate(real_stack) as ground, browser.opened() as window:
+        invoices, reports = (ground.database(name, policy="Delete") for name in ("invoices", unique("reports")))
+        for order in (invoices, reports):
+            await order.place()
+            await order.settles()
+        await invoices.delete()
+        await invoices.gone()
+        await window.shows(f"{await page(real_stack, invoices.workflow_id)}/timeline", *compensations, "release")
+        await window.picture(images(tmp_path) / "temporal-teardown.png")
+
+        async with sealed(real_stack):
+            await reports.delete()
+            await until(reports.describe, lambda described: "sealed" in described.get("note", ""))
+            where = await page(real_stack, reports.workflow_id)
+            await window.shows(f"{where}/user-metadata", "waits in the compensation revoke_database_users", "sealed")
+            text = await window.shows(f"{where}/timeline", "revoke_database_users", "settle")
+            await window.picture(images(tmp_path) / "temporal-sealed.png")
+            assert not any(name in text for name in compensations[1:])
+        await reports.gone(120)

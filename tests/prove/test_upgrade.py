@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 
 import pytest
 
 from deploy.local import kube
+from tests.support.stack.kinds import check_removal, delivered_to, keystone_ids
 from tests.support.stack.previews import restoring_assignments, set_assignments
-from tests.support.stack.services import KORC, account, catalog
-from tests.support.stack.stage import Stage, condition, unique, until
+from tests.support.stack.services import KORC, Service, account, catalog
+from tests.support.stack.stage import CP, Stage, condition, unique, until
+from tests.support.stack.tenants import Tenant
+from tests.support.stack.vhosts import bus_of, needs_broker
 from tests.support.upgrades.installing import (
     CHECKOUT,
     EARLIER,
@@ -24,6 +27,7 @@ from tests.support.upgrades.installing import (
     RELEASE_0_6,
     install,
     installed,
+    second_worker,
 )
 from tests.support.upgrades.new_fields import new_fields
 from tests.support.upgrades.proof import installation
@@ -55,6 +59,44 @@ async def test_project_that_had_quotas_is_reconciled_after_a_rollback_to_0_7(rea
         await until(find, lambda rows: rows[0]["description"] == "Edited after the rollback", 300)
         await project.delete()
         await project.gone()
+
+
+@needs_broker
+@pytest.mark.parametrize("change", ["upgrade", "rollback", "both releases side by side"])
+async def test_open_teardowns_finish_and_leave_nothing(real_stack, tmp_path, change):
+    """The controllers are down, so each teardown waits partway. 0.7.0 restarts those that it cannot replay."""
+    ids = await keystone_ids(real_stack)
+    async with (
+        installed(real_stack, PREVIOUS, tmp_path) as release,
+        bus_of(real_stack) as bus,
+        AsyncExitStack() as stack,
+    ):
+        if change != "upgrade":
+            await install(real_stack, CHECKOUT)
+        name = unique("open")
+        orders = [
+            *Tenant(real_stack, name).orders,
+            Service(real_stack, f"{name}-api", "team-a", CP, catalog("public"), account(f"{name}-api", "member")),
+            bus.ground.database(f"{name}-db", policy="Delete"),
+            bus.order(f"{name}-jobs"),
+        ]
+        await asyncio.gather(*(order.place() for order in orders))
+        for order in orders:
+            await order.is_ready(120)
+        credentials = [(order, await delivered_to(order)) for order in orders]
+        if change == "both releases side by side":
+            await stack.enter_async_context(second_worker(real_stack, release, tmp_path))
+
+        async with real_stack.without("korc", "standin-database", "topology-operator"):
+            await asyncio.gather(*(order.delete() for order in orders))
+            for order in orders:
+                await until(order.live, lambda live: "Deletion waits" in condition(live, "Ready")["message"], 300)
+            if change != "both releases side by side":
+                await install(real_stack, CHECKOUT if change == "upgrade" else release)
+        for order in orders:
+            await order.gone(600)
+        await check_removal(real_stack, orders, credentials)
+    assert await keystone_ids(real_stack) == ids
 
 
 async def test_orders_survive_an_upgrade_from_0_2_and_a_rollback_that_drops_their_new_fields(real_stack, tmp_path):

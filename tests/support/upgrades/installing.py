@@ -15,10 +15,11 @@ from pathlib import Path
 import psutil
 
 from deploy.local import kube, processes
-from deploy.local.parts import openbao, temporal
+from deploy.local.parts import openbao, product, temporal
 from deploy.local.parts.crds import load
 from tests.support import releases
 from tests.support.stack.stage import PLANES, Object, Stage
+from tests.support.worker.program import Program, free_port
 
 PREVIOUS = "3ba19da1"
 """A rollback to this release is supported."""
@@ -96,6 +97,23 @@ async def installed(stage: Stage, commit: str, folder: Path) -> AsyncIterator[Re
         await install(stage, CHECKOUT)
         await _label_login(stage, "cp-ext")
         await _apply_again(stage, planes)
+
+
+@asynccontextmanager
+async def second_worker(stage: Stage, release: Release, folder: Path) -> AsyncIterator[None]:
+    """Runs the release's worker beside the stack's, on the same task queue, as during a rolling update."""
+    logs = folder / "second-worker"
+    logs.mkdir()
+    settings = dict(product.Program("worker").process(stage.stack).env)
+    worker = Program(
+        logs, settings | {"PYTHONPATH": str(release.tree), "C5C3_HTTP_ADDRESS": f"127.0.0.1:{free_port()}"}
+    )
+    await worker.start()
+    try:
+        await worker.wait_for_readyz(200)
+        yield
+    finally:
+        await worker.kill()
 
 
 async def _label_login(stage: Stage, plane: str | None) -> None:

@@ -79,7 +79,7 @@ from workflows.api.lockout import Lockout
 from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE
 from workflows.children.manifests import REQUESTED, REVOKED
 from workflows.children.removal import RemovalDecision
-from workflows.declaration.steps import Delete
+from workflows.declaration.steps import Compensation, Delete, Removal
 from workflows.delivery.secret import delivered_reference
 from workflows.keystone import manifests, projects
 from workflows.keystone.declared import DOMAINS, PROJECTS
@@ -523,10 +523,10 @@ def test_foreign_object_with_the_name_of_a_probe_is_not_hidden_from_the_step() -
 @clock.virtual
 async def test_poll_runs_no_removal_stage_once_the_plane_is_gone() -> None:
     ctx, stage, run = context(over=None), removal.RELEASE_CLAIMS, AsyncMock()
-    registry = SimpleNamespace(stages=lambda _kind: [stage], stages_after_collision=lambda _kind: [])
-    await removal._run_each_stage_once(replace(ctx, guard=None), registry, {stage: run})
+    ctx = replace(ctx, kind=replace(ctx.kind, removal=Removal("remove", (Compensation("remove", "", (stage,)),))))
+    await removal._run_each_stage_once(replace(ctx, guard=None), {stage: run})
     run.assert_not_awaited()
-    await removal._run_each_stage_once(ctx, registry, {stage: run})
+    await removal._run_each_stage_once(ctx, {stage: run})
     run.assert_awaited_once()
 
 
