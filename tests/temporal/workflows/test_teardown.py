@@ -51,7 +51,7 @@ async def test_teardown_runs_under_the_same_id_and_ends_by_releasing_the_finaliz
         await flow.send_signal()
         look = await flow.settled()
         assert await type_of(flow) == "KeystoneProjectTeardown"
-        assert look.last_failure.message == f"{LEFT} (next check in 10 s)"
+        assert look.last_failure.message == f"remove_project: {LEFT} (next check in 10 s)"
         assert world.condition("Ready")["message"] == f"Deletion waits for {LEFT}"
         assert world.condition("ProjectReady")["status"] == "True", "what no step says is kept"
         attributes = (await flow.handle.describe()).typed_search_attributes
