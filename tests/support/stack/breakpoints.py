@@ -50,7 +50,9 @@ async def worker_with_breakpoints(stage, folder):
     def process(argv, settings, tree):
         if argv[-1] != "worker":
             return Process(argv, settings, tree)
-        return Process((sys.executable, "-m", __name__), {**settings, _FOLDER: str(folder)}, tree)
+        # Each waiting activity takes one of the slots for writing, which are a quarter of all slots.
+        more = {_FOLDER: str(folder), "C5C3_MAX_CONCURRENT_ACTIVITIES": "128"}
+        return Process((sys.executable, "-m", __name__), settings | more, tree)
 
     folder.mkdir()
     breakpoints = Breakpoints(folder)
