@@ -98,7 +98,7 @@ class Tenant:
         self.korc = FakeKorc(self._controllers, world.plane_ns, world.keystone)
         self.keystone = world.keystone
         self.eso = FakeExternalSecrets(self._controllers, world.plane_ns)
-        self._service_eso = FakeExternalSecrets(self._controllers, world.order_ns)
+        self.service_eso = FakeExternalSecrets(self._controllers, world.order_ns)
         self.pushes = True
 
     async def edit_plane(self, **spec: Any) -> None:
@@ -120,7 +120,7 @@ class Tenant:
         self._controllers.calls.clear()
         await self.korc.turn(_CONTROLLED[kind])
         if self.pushes and REGISTRY[kind].delivers:
-            await (self._service_eso if kind == SERVICE else self.eso).turn()
+            await (self.service_eso if kind == SERVICE else self.eso).turn()
         return any(call.writes for call in self._controllers.calls)
 
     @contextmanager
