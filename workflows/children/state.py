@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from base64 import b64decode
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 
@@ -12,7 +12,7 @@ from workflows.api.kinds import SECRET
 from workflows.api.meta import find_condition
 from workflows.reconcile.decision import Write, WriteOperation, write
 from workflows.reconcile.observed import Body, Observed, fingerprint, mention, reference_to
-from workflows.reconcile.ownership import OwnershipMarks, describe_foreign_child, difference, includes
+from workflows.reconcile.ownership import OwnershipMarks, describe_foreign_child, difference, has_obsolete_keys, includes
 
 
 class Phase(Enum):
@@ -40,15 +40,18 @@ class ChildState:
         return self.phase is Phase.READY
 
 
-def decide_against_manifest(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState:
-    """Checks that a child exists as declared. Its status is ignored."""
+def decide_against_manifest(wanted: Body, marks: OwnershipMarks, seen: Observed, *, prune: bool = False) -> ChildState:
+    """Checks that a child exists as declared. Its status is ignored.
+
+    prune  also update a child whose spec still has a field that the manifest no longer has
+    """
     child = seen.of(wanted)
     apply = (write(WriteOperation.APPLY, wanted),)
     if child is None:
         return ChildState(phase=Phase.WAITING, message=f"{mention(wanted)} has not been created yet.", writes=apply)
     if unwritable := foreign_or_deleting(child, marks):
         return unwritable
-    if not matches_manifest(child, wanted):
+    if not matches_manifest(child, wanted) or (prune and has_obsolete_keys(child.metadata, wanted["spec"], "spec")):
         message = f"{mention(wanted)} has not been updated yet."
         return ChildState(phase=Phase.WAITING, message=message, writes=apply, child=child)
     return ChildState(phase=Phase.READY, child=child)
@@ -68,8 +71,13 @@ def foreign_or_deleting(child: Child, marks: OwnershipMarks) -> ChildState | Non
 
 
 def matches_manifest(child: Child, wanted: Body) -> bool:
-    """True if the live object has every declared value, so that an apply would change nothing."""
+    """True if the live object has every declared value. A value that was removed from the manifest is not noticed."""
     return not first_differing_field(child, wanted)
+
+
+def has_data(secret: Child, content: Mapping[str, str]) -> bool:
+    """True if the Secret has these fingerprints and no obsolete key of ours, such as the CA after TLS is turned off."""
+    return includes(secret.data, content) and not has_obsolete_keys(secret.metadata, content, "data")
 
 
 def first_differing_field(child: Child, wanted: Body) -> str:

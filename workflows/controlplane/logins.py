@@ -22,9 +22,8 @@ import yaml
 from workflows.api.controlplane import ControlPlane
 from workflows.api.documents import LimitedLoader, TooComplex
 from workflows.children.manifests import Manifests
-from workflows.children.state import matches_manifest
+from workflows.children.state import has_data, matches_manifest
 from workflows.controlplane import manifests, reasons
-from workflows.delivery.secret import applied_keys
 from workflows.logins import clouds
 from workflows.logins.delivery import describe_missing_ca
 from workflows.reconcile.decision import Write, WriteOperation, write
@@ -168,12 +167,10 @@ def secret_writes(
     writes = []
     for body in bodies:
         live = seen.of(body)
-        if live is None:
+        if live is not None and not children.marks.own(live.metadata):
+            continue
+        if live is None or not has_data(live, content) or not matches_manifest(live, body):
             writes.append(write(WriteOperation.APPLY, body))
-        elif children.marks.own(live.metadata):
-            has_content = includes(live.data, content) and applied_keys(live.metadata) <= content.keys()
-            if not has_content or not matches_manifest(live, body):
-                writes.append(write(WriteOperation.APPLY, body))
     return tuple(writes)
 
 

@@ -20,13 +20,12 @@ from workflows.api.kinds import PUSH_SECRET, SECRET
 from workflows.api.meta import Condition, is_condition_true
 from workflows.api.replay import replayed
 from workflows.children.manifests import Manifests
-from workflows.children.state import ChildState, Phase, decide_against_manifest
+from workflows.children.state import ChildState, Phase, decide_against_manifest, has_data
 from workflows.delivery import pending_backup, secret
 from workflows.delivery.external_secrets import push_spec, ready_detail, source_deleted
 from workflows.delivery.secret import WantedSecret, decide_secret, delivered_secret
 from workflows.reconcile.decision import Decision, Write, WriteOperation, annotate, patch, write
 from workflows.reconcile.observed import Body, Observed, mention
-from workflows.reconcile.ownership import includes
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Verdict, not_ready
 
@@ -153,7 +152,7 @@ def _check_source(delivery: Delivery, seen: Observed) -> Decision | None:
     state = decide_against_manifest(delivery.source, delivery.children.marks, seen)
     if not state.ready or state.child is None:
         return _not_ready(state)
-    if not includes(state.child.data, delivery.content):
+    if not has_data(state.child, delivery.content):
         return _report_backup_not_synced(
             f"{mention(delivery.source)} is out of date and is being updated.",
             write(WriteOperation.APPLY, delivery.source),

@@ -12,13 +12,13 @@ from workflows.api.kinds import SECRET
 from workflows.api.meta import Meta
 from workflows.api.secret import secret_name
 from workflows.children.declared import ChildDeclaration, ChildLocation
-from workflows.children.state import matches_manifest
+from workflows.children.state import has_data, matches_manifest
 from workflows.reconcile.decision import Decision, WriteOperation, write
 from workflows.reconcile.inherited import InheritedMetadata, has_obsolete_metadata
-from workflows.reconcile.naming import FIELD_MANAGER, child_prefix, order_from_labels, ownership_labels
+from workflows.reconcile.naming import child_prefix, order_from_labels, ownership_labels
 from workflows.reconcile.observed import Body, mention, reference
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import OwnershipMarks, build_owner_references, includes
+from workflows.reconcile.ownership import OwnershipMarks, build_owner_references
 from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
 
 DELIVERY_READY = "DeliveryReady"
@@ -84,21 +84,16 @@ def decide_secret(wanted: WantedSecret, live: Child | None, *, waiting: str, log
     if live is not None:
         if not wanted.marks.delivered(live.metadata):
             return _report_delivery_refused(describe_foreign(wanted.order, live.metadata))
-        has_data = _has_data(live, wanted)
-        if has_data and _has_metadata(live, wanted):
+        is_current = has_data(live, wanted.data)
+        if is_current and _has_metadata(live, wanted):
             return None
         # Immutability is a problem only if the data must change, because Kubernetes still allows metadata updates.
-        if live.immutable and not has_data:
+        if live.immutable and not is_current:
             return _report_delivery_refused(describe_immutable(wanted.body))
     apply = write(
         WriteOperation.APPLY, wanted.body, log=log, context=f"delivering {mention(wanted.body)}", if_denied=IF_DENIED
     )
     return Decision(verdict=not_ready(DELIVERY_READY, waiting, _describe_outdated(wanted, live)), writes=(apply,))
-
-
-def _has_data(live: Child, wanted: WantedSecret) -> bool:
-    """True if the Secret has every wanted value and no obsolete key of ours, such as the CA after TLS is turned off."""
-    return includes(live.data, wanted.data) and applied_keys(live.metadata) <= wanted.data.keys()
 
 
 def _has_metadata(live: Child, wanted: WantedSecret) -> bool:
@@ -126,20 +121,6 @@ def _describe_outdated(wanted: WantedSecret, live: Child | None) -> str:
 
 def _report_delivery_refused(message: str) -> Decision:
     return Decision(verdict=not_ready(DELIVERY_READY, DELIVERY_REFUSED, message, REFRESH_SECONDS))
-
-
-def applied_keys(secret: Meta) -> set[str]:
-    """Returns the data keys that we have written with server-side apply, according to `managedFields`.
-
-    An apply that leaves one of them out removes it. Keys that others have added stay.
-    """
-    return {
-        name.removeprefix("f:")
-        for entry in secret.managed_fields
-        if (entry.get("manager"), entry.get("operation")) == (FIELD_MANAGER, "Apply")
-        for name in (entry.get("fieldsV1") or {}).get("f:data") or {}
-        if name.startswith("f:")
-    }
 
 
 def describe_foreign(order: OrderRef, live: Meta) -> str:

@@ -177,7 +177,8 @@ def _check_children(order: DatabaseOrder, seen: Observed) -> Decision | None:
         (manifests.generator(order), reasons.WAITING_FOR_CREDENTIALS),
         (manifests.external_secret(order), reasons.WAITING_FOR_CREDENTIALS),
     ):
-        state = decide_against_manifest(body, marks, seen)
+        # Only the generator has optional fields: OpenBao's namespaces, which come from the secret store.
+        state = decide_against_manifest(body, marks, seen, prune=body["kind"] == VAULT_DYNAMIC_SECRET)
         if not state.ready or state.child is None:
             return _report_outdated_child(body, reason, state)
         if body["kind"] == VAULT_DYNAMIC_SECRET:

@@ -17,8 +17,8 @@ from pydantic import Field
 
 from workflows.api.meta import Meta, Model
 from workflows.api.secret import SecretMetadata
-from workflows.reconcile.naming import FIELD_MANAGER
 from workflows.reconcile.observed import Body, fingerprint
+from workflows.reconcile.ownership import applied_keys
 
 _OWN_DOMAINS = ("c5c3.io", "external-secrets.io")
 _RESERVED_DOMAINS = (
@@ -66,25 +66,15 @@ class InheritedMetadata(Model):
 def has_obsolete_metadata(live: Meta, wanted: Body) -> bool:
     """True if the object still has a key that was removed from the order. Other managers' keys do not count."""
     for field in _FIELDS:
-        for key in getattr(live, field):
-            is_wanted = key in wanted["metadata"].get(field, {})
-            if not is_wanted and not is_own_key(key) and _was_applied_by_us(live, field, key):
-                return True
+        removed = applied_keys(live, "metadata", field) - wanted["metadata"].get(field, {}).keys()
+        if not all(map(is_own_key, removed)):
+            return True
     return False
 
 
 def is_own_key(key: str) -> bool:
     """True if only the operator or External Secrets can have set this key, because no order can pass it on."""
     return _is_in_domains(key, _OWN_DOMAINS)
-
-
-def _was_applied_by_us(live: Meta, field: str, key: str) -> bool:
-    """True if our field manager owns this label or annotation."""
-    for entry in live.managed_fields:
-        is_ours = entry.get("manager") == FIELD_MANAGER and entry.get("operation") == "Apply"
-        if is_ours and f"f:{key}" in entry.get("fieldsV1", {}).get("f:metadata", {}).get(f"f:{field}", {}):
-            return True
-    return False
 
 
 def _inheritable_within_limit(entries: Mapping[str, str]) -> dict[str, str]:

@@ -8,6 +8,7 @@ from typing import Any
 
 from workflows.api.kinds import SECRET, Kind
 from workflows.api.meta import Meta
+from workflows.reconcile.naming import FIELD_MANAGER
 from workflows.reconcile.times import parse_duration_seconds
 
 
@@ -102,8 +103,30 @@ def describe_foreign_child(kind: Kind, namespace: str, name: str, *, is_import: 
     )
 
 
+def applied_keys(live: Meta, *path: str) -> set[str]:
+    """Returns the keys below this path that we have written with server-side apply, according to `managedFields`.
+
+    An apply that leaves one of them out removes it. Keys that others have added stay.
+    """
+    for entry in live.managed_fields:
+        if (entry.get("manager"), entry.get("operation")) == (FIELD_MANAGER, "Apply") and not entry.get("subresource"):
+            fields = entry.get("fieldsV1") or {}
+            for key in path:
+                fields = fields.get(f"f:{key}") or {}
+            return {name.removeprefix("f:") for name in fields if name.startswith("f:")}
+    return set()
+
+
+def has_obsolete_keys(live: Meta, wanted: Mapping[str, Any], *path: str) -> bool:
+    """True if we have applied a key below this path, at any depth, that `wanted` lacks."""
+    if not applied_keys(live, *path) <= wanted.keys():
+        return True
+    nested = (key for key, value in wanted.items() if isinstance(value, Mapping))
+    return any(has_obsolete_keys(live, wanted[key], *path, key) for key in nested)
+
+
 def includes(live: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
-    """True if the live object has every wanted value, so that an apply would change nothing."""
+    """True if the live object has every wanted value. It may have more."""
     return not difference(live, wanted)
 
 

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from workflows.api.child import Child
 from workflows.api.kinds import SECRET
 from workflows.api.meta import Model, find_condition, is_condition_true
-from workflows.children.state import Phase, foreign_or_deleting, matches_manifest
+from workflows.children.state import Phase, foreign_or_deleting, has_data, matches_manifest
 from workflows.delivery.external_secrets import ready_detail, source_deleted
 from workflows.delivery.secret import POLICY_ADVICE, belongs_to_other_order, describe_foreign
 from workflows.keystoneservice import legacy, reasons
@@ -269,8 +269,8 @@ def _write_if_different(
         # The object is being deleted, so wait until it can be recreated.
         return _report_waiting(obstacle.message)
 
-    if data is not None and not includes(live.data, data):
-        # The credential has changed, so update the source Secret.
+    if data is not None and not has_data(live, data):
+        # The credential or its formats have changed, so update the source Secret.
         return _apply(wanted)
     if _is_up_to_date(order, live, wanted):
         return None
