@@ -51,7 +51,7 @@ async def _is_undelivered(ctx: StepContext, generation: int | None, seen: Observ
     if generation == 1:
         # The first password replaces no earlier one, so its delivery can wait until the user is ready.
         return False
-    if not passwords.is_applied(ctx.children, user, passwords.generation_of(user)):
+    if not passwords.is_current_applied(ctx.children, user):
         return False
     if passwords.is_unusable(ctx.children, user, delivered_reference(ref), seen):
         return False

@@ -12,7 +12,13 @@ from workflows.api.kinds import SECRET
 from workflows.api.meta import find_condition
 from workflows.reconcile.decision import Write, WriteOperation, write
 from workflows.reconcile.observed import Body, Observed, fingerprint, mention, reference_to
-from workflows.reconcile.ownership import OwnershipMarks, describe_foreign_child, difference, has_obsolete_keys, includes
+from workflows.reconcile.ownership import (
+    OwnershipMarks,
+    describe_foreign_child,
+    difference,
+    has_obsolete_keys,
+    includes,
+)
 
 
 class Phase(Enum):

@@ -121,9 +121,9 @@ def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | Non
     return None
 
 
-def password_state(user_order: Body, korc_user: Child | None, now: datetime) -> PasswordState:
+def password_state(user_order: Body, user_children: Manifests, korc_user: Child | None, now: datetime) -> PasswordState:
     """Returns whether the password in this KeystoneUser's status stays, is due to be replaced, or is being replaced."""
-    if _keeps_password(user_order, korc_user):
+    if _keeps_password(user_order, user_children, korc_user):
         return PasswordState.CURRENT
     spec = KeystoneUserSpec.model_validate(user_order["spec"])
     status = KeystoneUserStatus.model_validate(user_order.get("status") or {})
@@ -137,7 +137,7 @@ def password_state(user_order: Body, korc_user: Child | None, now: datetime) -> 
     return PasswordState.CURRENT
 
 
-def _keeps_password(user_order: Body, korc_user: Child | None) -> bool:
+def _keeps_password(user_order: Body, user_children: Manifests, korc_user: Child | None) -> bool:
     """True if Keystone keeps rejecting the next password, and K-ORC can use the current one now.
 
     A credential waits while its User is not Available, for example because Keystone rejects the admin credential.
@@ -145,8 +145,7 @@ def _keeps_password(user_order: Body, korc_user: Child | None) -> bool:
     """
     if membership.condition_of(user_order, "UserReady").get("reason") != ROTATION_REFUSED or korc_user is None:
         return False
-    is_applied = passwords.applied_password(korc_user) == korc_user.spec["resource"].get("passwordRef")
-    return korc.available(korc_user) and not is_applied
+    return korc.available(korc_user) and not passwords.is_current_applied(user_children, korc_user)
 
 
 def role_grant_times(assignments: Sequence[Body]) -> str:

@@ -18,7 +18,7 @@ from workflows.keystone.child import blocked_decision, reasons_by_phase
 from workflows.keystone.provision import adoption, probing, provisioning
 from workflows.keystoneuser import manifests, reasons, schedule
 from workflows.logins import passwords
-from workflows.logins.schedule import next_rotation
+from workflows.logins.schedule import RotationDelay, next_rotation
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Body, Observed
@@ -33,7 +33,7 @@ _REASONS = reasons_by_phase(
     error=reasons.ERROR, collision=reasons.COLLISION, failed=reasons.FAILED, waiting=reasons.WAITING
 )
 
-FindDelay = Callable[[Child, Observed], schedule.RotationDelay | None]
+FindDelay = Callable[[Child, Observed], RotationDelay | None]
 """Returns what a rotation of this User's password has to wait for, or None."""
 
 
@@ -176,7 +176,7 @@ def _managed_user(order: UserOrder, generation: int) -> probing.ManagedResource:
 def _user_status(order: UserOrder, live: Child | None, seen: Observed) -> KeystoneUserStatus:
     # Keep the reported generation until K-ORC has set the next password in Keystone.
     generation = order.status.password_generation
-    if live is not None and passwords.is_applied(order.children, live, passwords.generation_of(live)):
+    if live is not None and passwords.is_current_applied(order.children, live):
         generation = passwords.generation_of(live)
     last_rotation = schedule.last_rotation(order.children, order.status, seen)
     return KeystoneUserStatus(
@@ -197,10 +197,9 @@ def _report_rejected_rotation(user: Child, status: KeystoneUserStatus) -> Decisi
 
 
 def _report_provisioned(
-    order: UserOrder, status: KeystoneUserStatus, delay: schedule.RotationDelay | None, seen: Observed
+    order: UserOrder, status: KeystoneUserStatus, delay: RotationDelay | None, seen: Observed
 ) -> Decision:
-    cause = "requested" if order.wanted(seen).requested else "scheduled"
-    waits = f"; the {cause} password rotation waits until {delay.until}" if delay else ""
+    waits = f"; the {delay.describe(scheduled=not order.wanted(seen).requested)}" if delay else ""
     verdict = Verdict(
         type=reasons.USER_READY,
         status=True,

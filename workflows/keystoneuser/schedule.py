@@ -8,7 +8,6 @@ a lost password do not wait.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, NamedTuple
 
@@ -19,24 +18,10 @@ from workflows.api.rotation import Lifetime, password_lifetime
 from workflows.children.manifests import Manifests, read_requested_generation
 from workflows.delivery.backup import Delivery, decide_delivery
 from workflows.delivery.external_secrets import preflight
-from workflows.logins import passwords
-from workflows.logins.schedule import RotationCause, is_due, is_revoked, next_rotation, rotation_cause
-from workflows.reconcile.decision import Write
+from workflows.logins import passwords, schedule
+from workflows.logins.schedule import RotationCause, RotationDelay, delay_until_writable
 from workflows.reconcile.observed import Body, Observed, mention
 from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
-
-
-@dataclass(frozen=True)
-class RotationDelay:
-    """Why a rotation cannot begin yet.
-
-    until  completes the message "the … password rotation waits until"
-    """
-
-    until: str
-    requeue_after: float = WAIT_SECONDS
-    writes: tuple[Write, ...] = ()
-    linger: bool = False
 
 
 class WantedGeneration(NamedTuple):
@@ -68,19 +53,16 @@ def wanted_generation(
 
     current = passwords.generation_of(user)
     highest_requested = max(spec.password_generation, read_requested_generation(user))
-    at = next_rotation(spec.rotation, user, status.last_password_rotation)
-    scheduled = is_due(children, user, at, status.password_generation, seen.now)
-    cause = rotation_cause(children, user, delivered, seen, requested=highest_requested > current, scheduled=scheduled)
+    at = schedule.next_rotation(spec.rotation, user, status.last_password_rotation)
+    scheduled = schedule.is_due(children, user, at, status.password_generation, seen.now)
+    requested = highest_requested > current
+    cause = schedule.rotation_cause(children, user, delivered, seen, requested=requested, scheduled=scheduled)
     if cause is RotationCause.REQUESTED:
-        if (
-            spec.password_generation > current
-            or is_revoked(user)
-            or passwords.is_unusable(children, user, delivered, seen)
-        ):
+        if spec.password_generation > current or schedule.is_revoked(user):
             return WantedGeneration(highest_requested)
         return WantedGeneration(current, requested=highest_requested)
     if cause is RotationCause.UNUSABLE:
-        return WantedGeneration(current + 1)
+        return WantedGeneration(max(highest_requested, current + 1))
     return WantedGeneration(current, is_due=cause is RotationCause.SCHEDULED)
 
 
@@ -103,13 +85,6 @@ def scheduled_rotation_delay(
     if not verdict.status:
         return _delay_until_delivered(verdict)
     return delay_until_writable(unwritable) or _delay_until_pushed_again(delivery, user, seen)
-
-
-def delay_until_writable(unwritable: str) -> RotationDelay | None:
-    """Returns the delay for this reason why a Secret cannot be written. None if the reason is empty."""
-    if not unwritable:
-        return None
-    return RotationDelay(f"the next password can be delivered. {unwritable.removesuffix('.')}", FROZEN_SECONDS)
 
 
 def _delay_until_delivered(verdict: Verdict) -> RotationDelay:
@@ -142,7 +117,7 @@ def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Observe
     current = passwords.generation_of(user)
     if reported and status.password_generation == current:
         return reported
-    if passwords.is_applied(children, user, current):
+    if passwords.is_current_applied(children, user):
         return seen.now
 
     # While K-ORC applies the next password, report when the rotation started, which is when its Secret was created.

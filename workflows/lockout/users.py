@@ -114,7 +114,7 @@ def _replace_password(
     if current < number:
         replacing = partial(_patch_password, user, number, children)
         return disabling.update_if_resource_exists(what, message, user, replacing, children, seen)
-    if not passwords.is_applied(children, user, current):
+    if not passwords.is_current_applied(children, user):
         return disabling.wait_for_korc(what, "Keystone does not have the user's new password yet", user, children, seen)
     if superseded := passwords.delete_other_generations(children, current, seen):
         return access_pending(what, message, superseded)

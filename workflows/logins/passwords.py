@@ -58,8 +58,7 @@ def secret(children: Manifests, number: int, *, taken_over: bool = False, uid: s
 
 def generation_of(user: Child) -> int:
     """Returns the number at the end of the User's `passwordRef`, or 1 if it has none."""
-    resource = user.spec.get("resource") or {}
-    _, stem, number = (resource.get("passwordRef") or "").rpartition(f"-{STEM}")
+    _, stem, number = (korc.declared_resource(user).get("passwordRef") or "").rpartition(f"-{STEM}")
     return max(parse_generation(number), 1) if stem else 1
 
 
@@ -76,9 +75,9 @@ def applied_password(user: Child) -> str:
     return str(user.status.resource.get("appliedPasswordRef") or "")
 
 
-def is_applied(children: Manifests, user: Child | None, number: int) -> bool:
-    """True if K-ORC reports that Keystone has this generation's password."""
-    return user is not None and applied_password(user) == children.name(f"{STEM}{number}")
+def is_current_applied(children: Manifests, user: Child) -> bool:
+    """True if K-ORC reports that Keystone has the generation of the password that the User refers to."""
+    return applied_password(user) == children.name(f"{STEM}{generation_of(user)}")
 
 
 def is_unusable(children: Manifests, user: Child, delivered: Body, seen: Observed) -> bool:
@@ -88,10 +87,9 @@ def is_unusable(children: Manifests, user: Child, delivered: Body, seen: Observe
 
     delivered  the Secret in the order's namespace
     """
-    number = generation_of(user)
-    if not is_applied(children, user, number):
+    if not is_current_applied(children, user):
         return False
-    current = seen.of(secret(children, number))
+    current = seen.of(secret(children, generation_of(user)))
     if current is None or not _has_password(current):
         return True
     return MAYBE_RECORDED in current.metadata.annotations or _is_from_earlier_order(current, delivered, seen)
@@ -144,8 +142,8 @@ def decide_secret(
 
 def decide_applied(order: OrderRef, children: Manifests, number: int, user: Child | None, now: datetime) -> ChildState:
     """Returns a state that is ready while Keystone has this generation's password, and it has not expired."""
-    if user is None or not is_applied(children, user, number):
-        name = children.name(f"{STEM}{number}")
+    name = children.name(f"{STEM}{number}")
+    if user is None or applied_password(user) != name:
         detail = f" {korc.quote_latest_message(user)}" if user else ""
         message = f"The password (generation {number}) has not been applied to the user yet (Secret {name}).{detail}"
         return ChildState(phase=Phase.WAITING, message=message, child=user)
@@ -170,14 +168,13 @@ def has_expired(user: Child, now: datetime) -> bool:
 
 def is_rotation_rejected(children: Manifests, user: Child, seen: Observed) -> bool:
     """True if Keystone has refused the User's next password for minutes, while the applied one has not expired."""
-    number = generation_of(user)
-    is_changing = bool(applied_password(user)) and not is_applied(children, user, number)
+    is_changing = bool(applied_password(user)) and not is_current_applied(children, user)
     if not is_changing or has_expired(user, seen.now):
         return False
     if korc.http_status(korc.latest_message(user)) is None:
         # An error without an HTTP status means that Keystone did not respond, which is not a rejection.
         return False
-    next_secret = seen.of(secret(children, number))
+    next_secret = seen.of(secret(children, generation_of(user)))
     created_at = next_secret.metadata.creation_timestamp if next_secret else None
     return created_at is not None and seen.now - created_at >= korc.REFUSAL_PATIENCE
 

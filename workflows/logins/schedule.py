@@ -7,6 +7,7 @@ annotation for a request, and pass the values to these functions.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
 
@@ -15,7 +16,9 @@ from workflows.api.rotation import Schedule, whole_seconds
 from workflows.children.manifests import Manifests, read_revoked_generation
 from workflows.keystone import korc
 from workflows.logins import passwords
+from workflows.reconcile.decision import Write
 from workflows.reconcile.observed import Body, Observed
+from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS
 
 _SHORTEST_LIFE = timedelta(seconds=30)
 
@@ -27,6 +30,26 @@ class RotationCause(Enum):
     REQUESTED = "a person or a CredentialRotation has asked for one"
     UNUSABLE = "the current one is lost, may never have been set, or is known to an earlier order's owner"
     SCHEDULED = "the time of the next rotation has come"
+
+
+@dataclass(frozen=True)
+class RotationDelay:
+    """Why a rotation cannot begin yet. `until` completes the text of `describe`."""
+
+    until: str
+    requeue_after: float = WAIT_SECONDS
+    writes: tuple[Write, ...] = ()
+    linger: bool = False
+
+    def describe(self, *, scheduled: bool) -> str:
+        return f"{'scheduled' if scheduled else 'requested'} password rotation waits until {self.until}"
+
+
+def delay_until_writable(unwritable: str) -> RotationDelay | None:
+    """Returns the delay for this reason why a Secret cannot be written. None if the reason is empty."""
+    if not unwritable:
+        return None
+    return RotationDelay(f"the next password can be delivered. {unwritable.removesuffix('.')}", FROZEN_SECONDS)
 
 
 def rotation_cause(
@@ -41,10 +64,11 @@ def rotation_cause(
     if not passwords.applied_password(user):
         # Wait until K-ORC reports a first password, because it may record that password without setting it in Keystone.
         return RotationCause.NONE
+    if passwords.is_unusable(children, user, delivered, seen):
+        # Check this before a request, because a requested rotation may wait in order to protect the current password.
+        return RotationCause.UNUSABLE
     if requested:
         return RotationCause.REQUESTED
-    if passwords.is_unusable(children, user, delivered, seen):
-        return RotationCause.UNUSABLE
     if scheduled:
         return RotationCause.SCHEDULED
     return RotationCause.NONE
@@ -89,5 +113,4 @@ def is_due(children: Manifests, user: Child, at: datetime | None, reported: int 
         return False
     # Wait until Keystone has the current password and the order's status reports it. Until then, `at` refers to the
     # rotation that has just happened.
-    current = passwords.generation_of(user)
-    return reported == current and passwords.is_applied(children, user, current)
+    return reported == passwords.generation_of(user) and passwords.is_current_applied(children, user)

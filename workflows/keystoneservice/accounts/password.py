@@ -21,7 +21,7 @@ from workflows.keystoneservice.accounts.roles import decide_roles
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import passwords
-from workflows.logins.schedule import RotationCause, is_revoked, rotation_cause
+from workflows.logins.schedule import RotationCause, delay_until_writable, is_revoked, rotation_cause
 from workflows.reconcile.decision import Decision, Write, annotate
 from workflows.reconcile.observed import Body, Observed, mention
 from workflows.reconcile.verdict import not_ready
@@ -90,17 +90,16 @@ def wanted_password(
         # AccountReady is False in these cases, so the workflow would skip the delivery of a new password.
         return delayed
     successor = WantedPassword(generation=generation + 1, annotation=str(generation + 1), cause=cause)
-    if not _is_current_password_usable(order, user, seen):
+    secret = seen.of(delivery.password_secret(order, generation))
+    if secret is None or cause is RotationCause.UNUSABLE or passwords.has_expired(user, seen.now):
+        # The current password is lost, untrusted or expired, so waiting would protect nothing.
         return successor
-    if unwritable and is_revoked(user):
-        # `rotate --now` revokes the password even if the next one cannot be delivered. Skip the preflight too, because
-        # it needs a writable Secret.
-        return successor
-    if unwritable:
-        which = "scheduled" if cause is RotationCause.SCHEDULED else "requested"
-        waits = f"The {which} password rotation waits until the next password can be delivered."
-        return replace(delayed, obstacle=f"{waits} {unwritable}.")
-    if unfinished := _decide_preflight(order, user, seen):
+    if delay := delay_until_writable(unwritable):
+        if is_revoked(user):
+            # `rotate --now` does not wait. Skip the preflight too, because it needs a writable Secret.
+            return successor
+        return replace(delayed, obstacle=f"The {delay.describe(scheduled=cause is RotationCause.SCHEDULED)}.")
+    if unfinished := _decide_preflight(order, user, secret, seen):
         # Delay the rotation until the test sync succeeds, because OpenBao or External Secrets may be down.
         return replace(delayed, preflight=unfinished)
     return successor
@@ -127,21 +126,11 @@ def fetch_has_failed(order: ServiceOrder, seen: Observed) -> bool:
     return external is not None and not is_condition_true(external.status.conditions, "Ready")
 
 
-def _is_current_password_usable(order: ServiceOrder, user: Child, seen: Observed) -> bool:
-    """False if the current password is lost, expired or not to be trusted, so that waiting would protect nothing."""
-    current = seen.of(delivery.password_secret(order, passwords.generation_of(user)))
-    if current is None or passwords.has_expired(user, seen.now):
-        return False
-    return not passwords.is_unusable(order.children, user, delivery.consumer_secret_reference(order.ref), seen)
-
-
-def _decide_preflight(order: ServiceOrder, user: Child, seen: Observed) -> Decision | None:
-    """Makes External Secrets fetch the current password once more, and returns the False condition until it has.
+def _decide_preflight(order: ServiceOrder, user: Child, current: Child, seen: Observed) -> Decision | None:
+    """Makes External Secrets fetch the `current` password once more, and returns the False condition until it has.
 
     It returns None once that fetch has succeeded, or if clients have no working password to lose.
     """
-    current = seen.of(delivery.password_secret(order, passwords.generation_of(user)))
-    assert current is not None
     fetch = delivery.external_reference(order.ref)
     if not seen.has_read(fetch):
         # The rotation request arrived during this step, so the ExternalSecret was not read. The next reconciliation

@@ -140,7 +140,7 @@ def test_older_passwords_count_as_revoked_only_once_the_account_is_ready_without
 
 def test_credential_knows_when_its_users_password_is_about_to_change() -> None:
     def state(user: Child, status: Body | None = None, **spec: Any) -> PasswordState:
-        return password_state({"spec": inputs(**spec).order.spec, "status": status}, user, NOW)
+        return password_state({"spec": inputs(**spec).order.spec, "status": status}, OWN, user, NOW)
 
     assert state(USER, {"nextPasswordRotation": ago(-600)}) is PasswordState.CURRENT
     assert state(USER, {"nextPasswordRotation": NOW}) is state(USER, passwordGeneration=2) is PasswordState.DUE
