@@ -21,7 +21,7 @@ from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api import probed_login
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, MARIADB, SECRET
-from workflows.api.meta import Condition, Meta, find_condition
+from workflows.api.meta import Condition, Meta, find_condition, parse_conditions
 from workflows.api.openbao import CLIENT, CLIENT_KEYS, OpenBaoAddress
 from workflows.children.manifests import Manifests
 from workflows.controlplane import database, decide, eligibility, kind, logins, manifests, probe, reasons
@@ -162,8 +162,7 @@ async def _check_cobaltcore_running(ctx: StepContext, condition: str) -> Verdict
 
 def _stored_condition(ctx: StepContext, type_: str) -> Condition | None:
     """Returns a condition of the plane with its message, which `ctx.plane` leaves out."""
-    conditions = tuple(map(Condition.model_validate, ctx.inputs.order.status.get("conditions") or ()))
-    return find_condition(conditions, type_)
+    return find_condition(parse_conditions(ctx.inputs.order.status), type_)
 
 
 async def _read_credential_source(ctx: StepContext) -> logins.LoginSource:

@@ -30,7 +30,7 @@ from workflows.api.lockout import (
     LockoutReport,
     truncate_report_message,
 )
-from workflows.api.meta import Condition, Meta
+from workflows.api.meta import Meta, parse_conditions
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.keystone.membership import granted_assignments
 from workflows.lockout import contract, decide
@@ -186,8 +186,7 @@ async def _orders_of(
         # Also skip an order whose name is too long, because such an order is never provisioned.
         if plane is None or meta.deletion_timestamp or gates.check_order_name(ref):
             continue
-        conditions = (raw.get("status") or {}).get("conditions") or ()
-        parsed = tuple(map(Condition.model_validate, conditions))
+        parsed = parse_conditions(raw.get("status") or {})
         orders.append(
             TenantOrder(kind, ref, plane, meta, raw["spec"], parsed, had_role=bool(granted_assignments([raw])))
         )

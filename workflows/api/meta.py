@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from contextlib import suppress
 from datetime import datetime
-from typing import Any
+from typing import Any, Self
 
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
@@ -15,6 +17,20 @@ class Model(BaseModel):
     model_config = ConfigDict(
         frozen=True, extra="ignore", alias_generator=to_camel, populate_by_name=True, hide_input_in_errors=True
     )
+
+
+class Status(Model):
+    """The base of the models for an order's status."""
+
+    @classmethod
+    def read(cls, status: Mapping[str, Any]) -> Self:
+        """Parses a status, and treats a malformed field as unset, so that a manual edit cannot block a teardown."""
+        valid = {}
+        for name, value in status.items():
+            with suppress(ValueError, OverflowError):
+                cls.model_validate({name: value})
+                valid[name] = value
+        return cls.model_validate(valid)
 
 
 class NameRef(Model):
@@ -58,6 +74,10 @@ class Meta(Model):
             if f'v:"{finalizer}"' in (fields.get("f:finalizers") or {}):
                 managers.add(str(entry.get("manager")))
         return frozenset(managers)
+
+
+def parse_conditions(status: Mapping[str, Any]) -> tuple[Condition, ...]:
+    return tuple(map(Condition.model_validate, status.get("conditions") or ()))
 
 
 def find_condition(conditions: tuple[Condition, ...], type_: str) -> Condition | None:

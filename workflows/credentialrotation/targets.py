@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from workflows.api.child import Child
 from workflows.api.controlplane import PAUSED, ControlPlane, is_paused
-from workflows.api.meta import Condition, find_condition, is_condition_true
+from workflows.api.meta import find_condition, is_condition_true, parse_conditions
 from workflows.api.orders.keystoneservice import AccountStatus, KeystoneServiceSpec
 from workflows.credentialrotation import reasons
 from workflows.keystone import korc
@@ -121,7 +121,7 @@ def account_target(
         return false_verdict(reasons.FOREIGN_ACCOUNT, message)
 
     status = service.get("status") or {}
-    reported = AccountStatus.model_validate(status.get("account") or {})
+    reported = AccountStatus.of(status)
     if delivers_password(service):
         noun = "password"
         generation = reported.password_generation
@@ -132,8 +132,7 @@ def account_target(
         last_failed = max((number for number, child in credentials.items() if has_failed_permanently(child)), default=0)
         state = f"{reported.password_generation or 0}/{last_failed}"
 
-    conditions = tuple(Condition.model_validate(raw) for raw in status.get("conditions") or ())
-    ready = find_condition(conditions, "AccountReady")
+    ready = find_condition(parse_conditions(status), "AccountReady")
     not_made_yet = false_verdict(
         reasons.WAITING_FOR_ACCOUNT, f"The account of KeystoneService {key} has no {noun} yet."
     )

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from workflows.api.meta import Condition, find_condition
+from workflows.api.meta import Condition, find_condition, parse_conditions
 from workflows.api.rotation import Lifetime
 from workflows.declaration.kind import OrderKind
 from workflows.declaration.references import Spec
@@ -49,7 +49,7 @@ def expiry_of(kind: OrderKind, spec: Spec, status: Mapping[str, Any], *, deleted
     """Returns the expiry of the delivered credential. None if it has none, or if the order is deleted or revoked."""
     if kind.lifetime is None or deleted:
         return None
-    conditions = tuple(map(Condition.model_validate, status.get("conditions") or ()))
+    conditions = parse_conditions(status)
     if any(condition.reason == ACCESS_REVOKED for condition in conditions):
         return None
     lifetime = kind.lifetime(spec, status)

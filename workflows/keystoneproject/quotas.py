@@ -19,6 +19,7 @@ from pydantic import Field, ValidationError
 
 from workflows.api.child import Child
 from workflows.api.meta import Model
+from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.plane_spec import QuotaValues, describe_quotas
 from workflows.api.replay import replayed
 from workflows.children.manifests import Manifests
@@ -94,7 +95,8 @@ def provisioned_project(inputs: StepInput, children: Manifests, seen: Observed) 
     live = manifests.live_project(children, seen)
     if live is None or live.deleting or projects.is_import(live):
         return None
-    return live if live.status.id and live.status.id == inputs.order.status.get("projectID") else None
+    reported_id = KeystoneProjectStatus.read(inputs.order.status).project_id
+    return live if reported_id and live.status.id == reported_id else None
 
 
 def decide_without_quotas(children: Manifests, verdict: Verdict, seen: Observed) -> Decision:

@@ -129,7 +129,7 @@ def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Observe
 
 def lifetime(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Lifetime | None:
     """Returns the lifetime of the delivered password. None before the first delivery, or if it does not expire."""
-    if not status.get("secretName"):
+    user = KeystoneUserStatus.read(status)
+    if not user.secret_name:
         return None
-    user = KeystoneUserStatus.model_validate(status)
     return password_lifetime(user.password_expires_at, user.next_password_rotation)

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER
+from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.declaration.references import OWN_NAME, Reference
 from workflows.delivery.backup import DELIVERY_READY
 from workflows.keystone import membership
@@ -57,9 +58,8 @@ def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequenc
         return ProjectScope(refused=refused)
 
     # Keep the project in the credential even while it is not ready, so that a short outage does not change the Secret.
-    project_status = references["project"][0].get("status") or {}
-    project = project_status.get("projectName")
-    domain = project_status.get("domainName") or ""
+    status = KeystoneProjectStatus.read(references["project"][0].get("status") or {})
+    project, domain = status.project_name or None, status.domain_name
     if refused:
         return ProjectScope(project, domain, refused)
 

@@ -183,9 +183,10 @@ def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Live
         _, beginning, rest = condition.get("message", "").partition(MAY_STAY_OPEN)
         if beginning:
             connections = beginning + rest
+    reported = MariaDBDatabaseStatus.read(status)
     return LiveCredential(
-        generation=_unix_time(status.get("credentialsRefreshedAt") or ""),
-        revoked=_unix_time(status.get("credentialsRevokedUpTo") or ""),
+        generation=_unix_time(reported.credentials_refreshed_at),
+        revoked=_unix_time(reported.credentials_revoked_up_to),
         caveat=f"{connections} {_OBJECTS_STAY}",
         in_doubt=connections != _CLOSED_CONNECTIONS,
     )
@@ -193,7 +194,7 @@ def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Live
 
 def lifetime(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Lifetime | None:
     """Returns the lifetime of the delivered credential, which is that of its lease in OpenBao."""
-    fetched_at = parse_rfc3339(status.get("credentialsRefreshedAt") or "")
+    fetched_at = parse_rfc3339(MariaDBDatabaseStatus.read(status).credentials_refreshed_at)
     if fetched_at is None:
         return None
     return Lifetime(

@@ -22,7 +22,7 @@ from workflows.api.kinds import (
 )
 from workflows.api.meta import Model
 from workflows.api.openbao import CLIENT, OpenBaoAddress, creds_path
-from workflows.api.orders.mariadbdatabase import DELETE, MariaDBDatabaseSpec
+from workflows.api.orders.mariadbdatabase import DELETE, MariaDBDatabaseSpec, MariaDBDatabaseStatus
 from workflows.delivery.database_engine import Role
 from workflows.delivery.secret import delivered_secret, marks_with_delivered_secret
 from workflows.mariadbdatabase import schema, users
@@ -179,7 +179,7 @@ def claim(order: DatabaseOrder) -> str:
 
 def reported_claim(ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> str:
     """Returns the name of the Lease that claims the order's schema. It is empty until the order's status has a role."""
-    if plane is None or not order.status.get("roleName"):
+    if plane is None or not MariaDBDatabaseStatus.read(order.status).role_name:
         return ""
     return claim(
         DatabaseOrder(ref=ref, uid=order.uid, spec=MariaDBDatabaseSpec.model_validate(order.spec), plane=plane)

@@ -48,7 +48,7 @@ async def check_user_and_schema(ctx: DatabaseContext, seen: Observed, session: S
 
 async def schema_lost_at(ctx: DatabaseContext) -> datetime | None:
     """Returns when the order last found its schema dropped, or None."""
-    if not ctx.inputs.order.status.get("databaseName"):
+    if not ctx.status.database_name:
         return None
     claim = await read_claim(ctx, manifests.claim(ctx.order), cached=True)
     return claim.lost_at if claim else None
@@ -56,7 +56,7 @@ async def schema_lost_at(ctx: DatabaseContext) -> datetime | None:
 
 async def record_loss_if_missing(ctx: DatabaseContext, guard: WriteGuard, session: Session) -> None:
     """Records the loss if the order has had its schema, and no schema has that name any more."""
-    if not ctx.inputs.order.status.get("databaseName"):
+    if not ctx.status.database_name:
         return
     try:
         exists = await session.run(

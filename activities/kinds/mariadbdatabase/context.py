@@ -25,7 +25,7 @@ from activities.step.journal import Journal
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, LEASE, SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.openbao import CLIENT, CLIENT_KEYS, STORE_OPTIONS, OpenBaoAddress, VaultProvider
-from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
+from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec, MariaDBDatabaseStatus
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.mariadbdatabase.removal import SchemaClaim
@@ -91,6 +91,10 @@ class DatabaseContext(StepContext):
     def spec(self) -> MariaDBDatabaseSpec:
         return MariaDBDatabaseSpec.model_validate(self.inputs.order.spec)
 
+    @cached_property
+    def status(self) -> MariaDBDatabaseStatus:
+        return MariaDBDatabaseStatus.read(self.inputs.order.status)
+
     @property
     def schema_name(self) -> str:
         return self.spec.effective_name(self.inputs.ref.name)
@@ -114,11 +118,11 @@ class DatabaseContext(StepContext):
             plane=self.plane,
             bao=self.bao,
             # The status alone proves nothing. Earlier releases also wrote a role name into that of a rejected order.
-            new=self.is_childless or not order.status.get("roleName"),
+            new=self.is_childless or not self.status.role_name,
             inherited=order.secret_metadata,
             refresh=order.refresh,
             replaces=order.replaces,
-            revokes=order.status["credentialsRefreshedAt"] if order.revokes else "",
+            revokes=self.status.credentials_refreshed_at if order.revokes else "",
             connection_limit=self.options.database_connections,
         )
 

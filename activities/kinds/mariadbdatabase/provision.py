@@ -76,7 +76,7 @@ class _OpenBaoInputs:
 async def provision_database(shared: StepContext) -> Decision:
     """Creates schema, OpenBao role and credential, up to the Secret that External Secrets writes."""
     ctx = DatabaseContext.of(shared)
-    if ctx.guard is not None and ctx.inputs.order.status.get("secretName"):
+    if ctx.guard is not None and ctx.status.secret_name:
         await _deliver_refreshed_credential(ctx)
         # Discard the cached reads, which may be outdated if the delivery has waited for External Secrets.
         ctx.forget_reads()
@@ -118,7 +118,7 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
     if ctx.guard is None and not ctx.inputs.order.was_ready:
         # When a waiting order is polled, trust the role name in its status, to avoid logging in to
         # OpenBao at every poll.
-        if ctx.inputs.order.status.get("roleName") != order.role_name:
+        if ctx.status.role_name != order.role_name:
             return _report_unwritten_role(ctx)
         return await _fetch_credential(ctx, projection, ServerReport())
 

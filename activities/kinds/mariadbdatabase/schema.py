@@ -60,7 +60,7 @@ async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Observed) ->
         namespace = ctx.plane.keystone_namespace
         mariadb = ctx.order.mariadb
         claim_name = manifests.claim(ctx.order)
-        had_database = bool(order.status.get("databaseName") or seen.of(manifests.database(ctx.order)))
+        had_database = bool(ctx.status.database_name or seen.of(manifests.database(ctx.order)))
     else:
         # Without the ControlPlane, only the Database still names the MariaDB.
         databases = removal.own_databases(ctx.marks, seen)
@@ -114,7 +114,7 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: SchemaRemoval) 
     try:
         dropped = await run("drop", schema.drop_script(name, leaving.key, leaving.namespace, with_data=with_data))
     except OpenBaoError as error:
-        if not error.closed or ctx.inputs.order.status.get("roleName"):
+        if not error.closed or ctx.status.role_name:
             raise
         # The database connection rejects this order's OpenBao role, and the status records no role, so the order
         # never created a schema.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pydantic import Field
 
 from workflows.api.controlplane import ControlPlaneRef
-from workflows.api.meta import Model
+from workflows.api.meta import Model, Status
 
 
 class KeystoneProjectSpec(Model):
@@ -35,7 +35,7 @@ class KeystoneProjectSpec(Model):
         return self.project_name or metadata_name
 
 
-class KeystoneProjectStatus(Model):
+class KeystoneProjectStatus(Status):
     """The fields of `status` beside the conditions, set once the project is provisioned."""
 
     project_id: str = Field("", alias="projectID")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pydantic import Field
 
 from workflows.api.controlplane import ControlPlaneRef
-from workflows.api.meta import Model
+from workflows.api.meta import Model, Status
 from workflows.api.rotation import Generation, Schedule, Time
 from workflows.api.secret import UserSecretSpec
 
@@ -24,7 +24,7 @@ class KeystoneUserSpec(Model):
         return self.user_name or metadata_name
 
 
-class KeystoneUserStatus(Model):
+class KeystoneUserStatus(Status):
     """The fields of `status` about the user. `passwordGeneration` is the generation that Keystone holds."""
 
     user_id: str | None = Field(None, alias="userID")
@@ -32,3 +32,5 @@ class KeystoneUserStatus(Model):
     password_expires_at: Time | None = None
     last_password_rotation: Time | None = None
     next_password_rotation: Time | None = None
+    # Only the delivery writes this field.
+    secret_name: str | None = Field(None, exclude=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from workflows.api.controlplane import ControlPlaneRef
-from workflows.api.meta import Model
+from workflows.api.meta import Model, Status
 from workflows.api.secret import SecretSpec
 
 RETAIN = "Retain"
@@ -31,7 +31,7 @@ class MariaDBDatabaseSpec(Model):
         return self.deletion_policy or RETAIN
 
 
-class MariaDBDatabaseStatus(Model):
+class MariaDBDatabaseStatus(Status):
     """The fields of `status` beside the conditions. Each keeps its last value while a step waits."""
 
     database_name: str = ""
@@ -39,5 +39,6 @@ class MariaDBDatabaseStatus(Model):
     host: str = ""
     port: int | None = None
     credentials_refreshed_at: str = ""
+    credentials_revoked_up_to: str = ""
     secret_name: str = ""
     secret_keys: tuple[str, ...] = ()
