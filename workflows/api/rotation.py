@@ -108,6 +108,10 @@ class CredentialStatus(Model):
             caveat=_REMAINING_ACCESS,
         )
 
+    def includes(self, number: int) -> bool:
+        """True for the live and the previous generation, for 0, and for every number while none is live yet."""
+        return not self.generation or number in (0, self.generation, self.previous_generation)
+
     def delivery_deadline(self, schedule: Schedule) -> datetime | None:
         """Returns by when the live credential has to replace an older one in the Secret, even without a backup."""
         if self.delivered_expires_at is None:

@@ -210,11 +210,4 @@ def expected_children_filter(ref: OrderRef, order: ObservedOrder) -> Keeps:
     """
     status = CredentialStatus.model_validate(order.status)
     prefix = marks(ref, "").prefix
-
-    def is_accounted_for(name: str) -> bool:
-        number = generation_in(name.removeprefix(prefix))
-        if not number or not status.generation:
-            return True
-        return number in (status.generation, status.previous_generation)
-
-    return is_accounted_for
+    return lambda name: status.includes(generation_in(name.removeprefix(prefix)))

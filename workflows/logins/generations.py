@@ -392,8 +392,7 @@ class Generations(OverlappingRotation):
             return False
         if RESTORED in child.metadata.annotations:
             return True
-        resource = child.spec.get("resource") or {}
-        made_for = _UID.search(resource.get("description", ""))
+        made_for = _UID.search(korc.declared_resource(child).get("description", ""))
         # A description without a UID comes from CobaltCore, and does not indicate a restore.
         return made_for is not None and made_for[0] != self.seen.uid
 
