@@ -1,12 +1,16 @@
-"""Checks that a namespace may register services."""
+"""Checks that a namespace may register services, and that an account is not the admin of the ControlPlane."""
 
 from __future__ import annotations
 
 from workflows.api.controlplane import ControlPlane
+from workflows.api.orders.keystoneservice import Account
 from workflows.keystoneservice import reasons
+from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile import gates
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.verdict import WAIT_SECONDS
+from workflows.reconcile.verdict import WAIT_SECONDS, not_ready
 
 
 def check_registration_allowed(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.GateFailure | None:
@@ -24,3 +28,33 @@ def check_registration_allowed(order: OrderRef, plane_key: str, plane: ControlPl
         ),
         requeue_after=WAIT_SECONDS,
     )
+
+
+def names_admin(order: ServiceOrder, account: Account) -> bool:
+    """True if the account's user is the plane's admin. Such an account is refused, even with `adopt`."""
+    plane = order.plane
+    same_user = keystone_name_key(account.effective_user(order.ref.name)) == keystone_name_key(plane.admin_user)
+    return same_user and keystone_name_key(account.effective_domain(plane)) == keystone_name_key(plane.admin_domain)
+
+
+def reject_admin_account(order: ServiceOrder, account: Account, *, may_own: bool) -> Decision:
+    """Refuses an account that names the plane's admin.
+
+    may_own  True if the order has a managed User, or if it is unknown whether it has. The message then warns that
+             deleting the order would delete the admin
+    """
+    plane = order.plane
+    name = account.effective_user(order.ref.name)
+    if may_own:
+        remedy = (
+            "The order may already own this user, so deleting the order could delete the ControlPlane's admin."
+            " Configure a separate user in the ControlPlane's spec.korc.adminCredential."
+        )
+    else:
+        remedy = "Delete this order and create it under another name; the user and domain names are immutable."
+    message = (
+        f"User {name!r} in domain {account.effective_domain(plane)!r} is the admin of ControlPlane {plane.key}"
+        " (userName and domainName of its spec.korc.adminCredential). Managing this user would change its password and"
+        f" lock the ControlPlane out. {remedy}"
+    )
+    return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_COLLISION, message, requeue_after=None))

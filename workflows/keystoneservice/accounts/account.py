@@ -64,36 +64,6 @@ class _AccountChildStates(NamedTuple):
     roles: list[ChildState]
 
 
-def names_admin(order: ServiceOrder, account: Account) -> bool:
-    """True if the account's user is the plane's admin. Such an account is refused, even with `adopt`."""
-    plane = order.plane
-    same_user = keystone_name_key(account.effective_user(order.ref.name)) == keystone_name_key(plane.admin_user)
-    return same_user and keystone_name_key(account.effective_domain(plane)) == keystone_name_key(plane.admin_domain)
-
-
-def reject_admin_account(order: ServiceOrder, account: Account, *, may_own: bool) -> Decision:
-    """Refuses an account that names the plane's admin.
-
-    may_own  True if the order has a managed User, or if it is unknown whether it has. The message then warns that
-             deleting the order would delete the admin
-    """
-    plane = order.plane
-    name = account.effective_user(order.ref.name)
-    if may_own:
-        remedy = (
-            "The order may already own this user, so deleting the order could delete the ControlPlane's admin."
-            " Configure a separate user in the ControlPlane's spec.korc.adminCredential."
-        )
-    else:
-        remedy = "Delete this order and create it under another name; the user and domain names are immutable."
-    message = (
-        f"User {name!r} in domain {account.effective_domain(plane)!r} is the admin of ControlPlane {plane.key}"
-        " (userName and domainName of its spec.korc.adminCredential). Managing this user would change its password and"
-        f" lock the ControlPlane out. {remedy}"
-    )
-    return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_COLLISION, message, requeue_after=None))
-
-
 def decide_account(
     order: ServiceOrder,
     account: Account | None,
@@ -237,8 +207,8 @@ def _decide_project(order: ServiceOrder, account: Account, manifest: Body, seen:
 
 
 def _collision_remedy(user_name: str) -> str:
-    # Never suggest adopting Keystone's bootstrap admin. `names_admin` misses that user if the ControlPlane uses a
-    # different admin.
+    # Never suggest adopting Keystone's bootstrap admin. `gates.names_admin` misses that user if the ControlPlane uses
+    # a different admin.
     if keystone_name_key(user_name) == "admin":
         return (
             "A user with this name is usually Keystone's administrator: delete this order, and create it under"

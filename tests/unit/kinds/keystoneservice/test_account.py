@@ -17,8 +17,9 @@ from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.children.removal import RemovalDecision
 from workflows.keystone.korc import UNLATCHED_AT, was_just_fetched
 from workflows.keystoneservice import manifests
-from workflows.keystoneservice.accounts.account import decide_account, names_admin, reject_admin_account
+from workflows.keystoneservice.accounts.account import decide_account
 from workflows.keystoneservice.delivering import delivery
+from workflows.keystoneservice.gates import names_admin, reject_admin_account
 from workflows.logins.passwords import GENERATION, MAYBE_RECORDED, generation_of
 from workflows.reconcile.decision import Decision, WriteOperation
 from workflows.reconcile.observed import ObjectKey
