@@ -121,7 +121,7 @@ def account_target(
         return false_verdict(reasons.FOREIGN_ACCOUNT, message)
 
     status = service.get("status") or {}
-    reported = AccountStatus.of(status)
+    reported = AccountStatus.model_validate(status.get("account") or {})
     if delivers_password(service):
         noun = "password"
         generation = reported.password_generation

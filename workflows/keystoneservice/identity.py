@@ -130,7 +130,7 @@ def declared_claims(inputs: StepInput) -> dict[Kind, Write]:
 def reported_ids(status: Mapping[str, Any]) -> dict[Kind, str]:
     """Returns the Keystone ids in an order's status, by the kind of their child."""
     catalog = CatalogStatus.model_validate(status.get("catalog") or {})
-    account = AccountStatus.of(status)
+    account = AccountStatus.model_validate(status.get("account") or {})
     return {KORC_SERVICE: catalog.service_id, KORC_USER: account.user_id, KORC_PROJECT: account.project_id}
 
 

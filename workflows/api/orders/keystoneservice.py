@@ -5,15 +5,13 @@ Defaults are derived on every read. The stored object keeps omitted fields empty
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from datetime import timedelta
-from typing import Any, Self
+from typing import Any
 
 from pydantic import Field
 
 from workflows.api.controlplane import ControlPlane, ControlPlaneRef
 from workflows.api.meta import Model
-from workflows.api.replay import replayed
 from workflows.api.rotation import CredentialStatus, Schedule, Time
 from workflows.api.secret import LoginSecretSpec
 
@@ -124,11 +122,6 @@ class AccountStatus(Model):
     scheduled_from: Time | None = None
     application_credential: CredentialStatus | None = None
     unknown_children: tuple[str, ...] | None = None
-
-    @classmethod
-    @replayed
-    def of(cls, status: Mapping[str, Any]) -> Self:
-        return cls.model_validate(status.get("account") or {})
 
     def serialized(self) -> dict[str, Any]:
         return self.model_dump(mode="json", by_alias=True, exclude_none=True)

@@ -95,7 +95,7 @@ def lifetime(spec: Spec, status: Mapping[str, Any]) -> Lifetime | None:
 
     The status decides which of the two is delivered, because a frozen order does not follow a new `credentialType`.
     """
-    account = AccountStatus.of(status)
+    account = AccountStatus.model_validate(status.get("account") or {})
     credential = account.application_credential
     if credential is not None and (credential.id or credential.delivered_expires_at):
         declared = spec.get("account") or {}
