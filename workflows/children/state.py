@@ -46,6 +46,10 @@ class ChildState:
         return self.phase is Phase.READY
 
 
+def waiting_for_write(child: Child, message: str, request: Write) -> ChildState:
+    return ChildState(phase=Phase.WAITING, message=message, writes=(request,), child=child)
+
+
 def decide_against_manifest(wanted: Body, marks: OwnershipMarks, seen: Observed, *, prune: bool = False) -> ChildState:
     """Checks that a child exists as declared. Its status is ignored.
 
@@ -63,12 +67,20 @@ def decide_against_manifest(wanted: Body, marks: OwnershipMarks, seen: Observed,
     return ChildState(phase=Phase.READY, child=child)
 
 
+def check_foreign(child: Child | None, marks: OwnershipMarks) -> ChildState | None:
+    """Returns the state of an object that has a child's name, but is not the order's. Otherwise returns None."""
+    if child is None or marks.own(child.metadata):
+        return None
+    meta = child.metadata
+    message = describe_foreign_child(child.kind, meta.namespace, meta.name, is_import="import" in child.spec)
+    return ChildState(phase=Phase.REFUSED, message=message)
+
+
 def foreign_or_deleting(child: Child, marks: OwnershipMarks) -> ChildState | None:
     """Returns the state of an object that must not be written, because it is foreign or being deleted. Else None."""
     meta = child.metadata
-    if not marks.own(meta):
-        message = describe_foreign_child(child.kind, meta.namespace, meta.name, is_import="import" in child.spec)
-        return ChildState(phase=Phase.REFUSED, message=message)
+    if foreign := check_foreign(child, marks):
+        return foreign
     if child.deleting:
         held = f" (blocked by {', '.join(meta.finalizers)})" if meta.finalizers else ""
         message = f"{mention(reference_to(child))} is being deleted{held} and will be recreated afterward."

@@ -23,7 +23,7 @@ from workflows.api.kinds import (
     KORC_USER,
 )
 from workflows.api.meta import find_condition
-from workflows.children.state import ChildState, Phase, decide_against_manifest, foreign_or_deleting
+from workflows.children.state import ChildState, Phase, decide_against_manifest, foreign_or_deleting, waiting_for_write
 from workflows.keystone import korc, waking
 from workflows.keystone.provision import adoption
 from workflows.reconcile.decision import Decision, Write, WriteOperation, patch, write
@@ -175,7 +175,7 @@ def overdue_refresh(child: Child, seen: Observed) -> ChildState | None:
     if not korc.refresh_overdue(child, seen.now) or not korc.is_forced_retry_due(child, seen):
         return None
     message = f"{mention(reference_to(child))} was updated. Waiting for K-ORC to refresh its status."
-    return ChildState(phase=Phase.WAITING, message=message, writes=(force_korc_retry(child, seen.now),), child=child)
+    return waiting_for_write(child, message, force_korc_retry(child, seen.now))
 
 
 def retry_terminal_error(child: Child, seen: Observed) -> ChildState:
@@ -395,7 +395,5 @@ def _recreate_if_dependency_replaced(
                 f" {live.status.id}. {mention(body)} still uses the old ID ({field} {former_id}), and will be"
                 " recreated automatically."
             )
-            return ChildState(
-                phase=Phase.WAITING, message=message, writes=(write(WriteOperation.DELETE, body),), child=child
-            )
+            return waiting_for_write(child, message, write(WriteOperation.DELETE, body))
     return None

@@ -19,7 +19,7 @@ from enum import Enum
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_USER, SECRET, Kind
 from workflows.children.manifests import Manifests
-from workflows.children.state import ChildState, Phase
+from workflows.children.state import ChildState, Phase, check_foreign
 from workflows.keystone import korc, lookup
 from workflows.keystone.child import force_korc_retry
 from workflows.keystone.teardown.users_login import LOGIN
@@ -27,7 +27,7 @@ from workflows.logins.clouds import CACERT, DOCUMENT
 from workflows.logins.rejected_password import CAUSE, NO_REFUSAL, REFUSED, REFUSED_AT, RejectedPasswordRetries
 from workflows.reconcile.decision import Write, WriteOperation, annotate, patch, write
 from workflows.reconcile.observed import Body, Observed, fingerprint, mention
-from workflows.reconcile.ownership import describe_foreign_child, includes
+from workflows.reconcile.ownership import includes
 from workflows.reconcile.times import rfc3339
 
 _PASSWORD = "password"  # noqa: S105
@@ -96,10 +96,8 @@ def decide_login(
     revoking      a credential is about to be deleted
     """
     live = seen.of(login.secret)
-    if live is not None and not login.children.marks.own(live.metadata):
-        return ChildState(
-            phase=Phase.REFUSED, message=describe_foreign_child(SECRET, live.metadata.namespace, live.metadata.name)
-        )
+    if foreign := check_foreign(live, login.children.marks):
+        return foreign
     # `offered` is the fingerprint of the clouds.yaml that K-ORC can currently read, or empty if there is none.
     offered = live.data.get(DOCUMENT, "") if live else ""
     wanted = login.content[DOCUMENT]

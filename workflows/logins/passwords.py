@@ -15,12 +15,11 @@ from typing import Any
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_USER, SECRET
 from workflows.children.manifests import Manifests, parse_generation
-from workflows.children.state import ChildState, Phase, has_apply_write
+from workflows.children.state import ChildState, Phase, check_foreign, has_apply_write, waiting_for_write
 from workflows.keystone import korc
 from workflows.reconcile.decision import Write, WriteOperation, annotate, write
 from workflows.reconcile.observed import Body, Observed, mention
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import describe_foreign_child
 from workflows.reconcile.times import rfc3339
 
 STEM = "password-v"
@@ -120,10 +119,8 @@ def decide_secret(
     if live is None:
         message = f"A new password (generation {number}) is about to be created."
         return ChildState(phase=Phase.WAITING, message=message, writes=(write(WriteOperation.CREATE, manifest),))
-    if not children.marks.own(live.metadata):
-        return ChildState(
-            phase=Phase.REFUSED, message=describe_foreign_child(SECRET, live.metadata.namespace, live.metadata.name)
-        )
+    if foreign := check_foreign(live, children.marks):
+        return foreign
     if live.deleting:
         return ChildState(phase=Phase.READY)
 
@@ -137,7 +134,7 @@ def decide_secret(
     else:
         return ChildState(phase=Phase.READY)
     rewrite = write(WriteOperation.APPLY, manifest, exact=True)
-    return ChildState(phase=Phase.WAITING, message=message, writes=(rewrite,), child=live)
+    return waiting_for_write(live, message, rewrite)
 
 
 def decide_applied(order: OrderRef, children: Manifests, number: int, user: Child | None, now: datetime) -> ChildState:

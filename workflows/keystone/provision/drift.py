@@ -14,7 +14,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from workflows.api.child import Child
-from workflows.children.state import ChildState, Phase
+from workflows.children.state import ChildState, Phase, waiting_for_write
 from workflows.keystone import korc, lookup
 from workflows.keystone.manifests import with_enabled
 from workflows.keystone.provision import adoption, probing
@@ -52,7 +52,7 @@ def apply_manifest(probed: ManagedResource, child: Child, wanted: Body) -> Child
     """Returns the waiting state whose write applies this manifest to the child."""
     message = f"{mention(wanted)} has not been updated yet."
     update = write(WriteOperation.APPLY, wanted, exact=probed.exact)
-    return ChildState(phase=Phase.WAITING, message=message, writes=(update,), child=child)
+    return waiting_for_write(child, message, update)
 
 
 def with_probe_refresh(probed: ManagedResource, seen: Observed, state: ChildState) -> ChildState:
@@ -116,7 +116,7 @@ def _copy_to_child(probed: ManagedResource, child: Child, wanted: Body, seen: Ob
         change["enabled"] = enabled
     copy = patch(reference_to(child), {"spec": {"resource": change}})
     message = f"Copying manual changes from Keystone to {mention(wanted)}, so that K-ORC does not overwrite them."
-    return ChildState(phase=Phase.WAITING, message=message, writes=(copy,), child=child)
+    return waiting_for_write(child, message, copy)
 
 
 def _drifted_field(child: Child, wanted: Body, probe: Child) -> str:

@@ -13,14 +13,14 @@ from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.kinds import LEASE
-from workflows.children.state import ChildState, Phase, matches_manifest
+from workflows.children.state import ChildState, Phase, check_foreign, matches_manifest
 from workflows.keystone import korc
 from workflows.keystone.child import switch_credentials_ref
 from workflows.keystone.provision import adoption
 from workflows.reconcile.decision import Write, WriteOperation, write
 from workflows.reconcile.naming import CLAIMS
 from workflows.reconcile.observed import Body, ObjectKey, Observed, mention
-from workflows.reconcile.ownership import OwnershipMarks, describe_foreign_child
+from workflows.reconcile.ownership import OwnershipMarks
 
 PROBE_TRUST = timedelta(minutes=2)
 """The age at which a resolved probe is repeated. An import does not detect that its resource was deleted."""
@@ -120,10 +120,8 @@ def wait_for_probe(probed: ManagedResource, seen: Observed, wait: ProbeWait) -> 
         creation = write(WriteOperation.CREATE, probed.probe)
         return ChildState(phase=wait.phase, message=wait.missing.format(named=named), writes=(creation,))
 
-    meta = probe.metadata
-    if not probed.marks.own(meta):
-        message = describe_foreign_child(probe.kind, meta.namespace, meta.name, is_import="import" in probe.spec)
-        return ChildState(phase=Phase.REFUSED, message=message)
+    if foreign := check_foreign(probe, probed.marks):
+        return foreign
 
     if probe.deleting:
         message = wait.deleting.format(named=named, report=korc.quote_latest_message(probe))

@@ -17,7 +17,7 @@ from dataclasses import replace
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE
-from workflows.children.state import ChildState, Phase, matches_manifest
+from workflows.children.state import ChildState, Phase, matches_manifest, waiting_for_write
 from workflows.keystone import ids, korc, legacy, waking
 from workflows.keystone.child import (
     check_writable,
@@ -158,9 +158,7 @@ def _check_refused_as_duplicate(
     if probed.adopt and child.status.id:
         # Recreate the child, because K-ORC adopts an existing resource only for an object that has no ID yet.
         message = f"{mention(probed.child)} is being recreated to adopt {probed.wording.named}."
-        return ChildState(
-            phase=Phase.WAITING, message=message, writes=(write(WriteOperation.DELETE, probed.child),), child=child
-        )
+        return waiting_for_write(child, message, write(WriteOperation.DELETE, probed.child))
     return (
         _find_restored_project(probed, child, wanted, seen)
         or _delete_if_name_is_taken(probed, child, seen)
@@ -227,9 +225,7 @@ def _apply_deletion_policy(probed: ManagedResource, child: Child, wanted: Body, 
     if probed.retain is None or probed.retain == adoption.keeps_resource_on_delete(child):
         return None
     message = f"Applying the order's deletion policy to {mention(probed.child)}."
-    change = ChildState(
-        phase=Phase.WAITING, message=message, writes=(set_deletion_policy(child, retain=probed.retain),), child=child
-    )
+    change = waiting_for_write(child, message, set_deletion_policy(child, retain=probed.retain))
     return _check_safe_to_wake_korc(probed, child, wanted, seen) or change
 
 
@@ -260,9 +256,7 @@ def _next_attempt(probed: ManagedResource, child: Child, seen: Observed) -> Chil
             f"{mention(probed.child)} has no Keystone ID in its status. K-ORC will search for the resource in"
             " Keystone again."
         )
-        return ChildState(
-            phase=Phase.WAITING, message=message, writes=(force_korc_retry(child, seen.now),), child=child
-        )
+        return waiting_for_write(child, message, force_korc_retry(child, seen.now))
     return None
 
 

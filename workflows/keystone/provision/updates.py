@@ -12,7 +12,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from workflows.api.child import Child
-from workflows.children.state import ChildState, Phase
+from workflows.children.state import ChildState, Phase, waiting_for_write
 from workflows.keystone import korc, lookup
 from workflows.keystone.child import force_korc_retry, state_of
 from workflows.keystone.provision import adoption, drift, probing
@@ -80,9 +80,7 @@ def check_deleted_in_keystone(probed: ManagedResource, child: Child, wanted: Bod
             f"{probed.wording.subject} was reported missing, but exists in Keystone. Waiting for K-ORC to refresh its"
             " status."
         )
-        return ChildState(
-            phase=Phase.WAITING, message=message, writes=(force_korc_retry(child, seen.now),), child=child
-        )
+        return waiting_for_write(child, message, force_korc_retry(child, seen.now))
 
     probe = seen.of(probed.probe)
     # If the probe has found the resource, K-ORC's 404 was wrong, so report what blocks the retry instead.

@@ -14,7 +14,7 @@ from shlex import quote
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT
 from workflows.children.manifests import Manifests
-from workflows.children.state import ChildState, Phase, foreign_or_deleting
+from workflows.children.state import ChildState, Phase, foreign_or_deleting, waiting_for_write
 from workflows.keystone import ids, korc, lookup
 from workflows.keystone.child import decide_child, force_korc_retry
 from workflows.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
@@ -151,7 +151,7 @@ def _check_reported_region(live: Child, wanted: Body, children: Manifests, seen:
     if obstacle := check_endpoint_unchanged(wanted, live, children, seen):
         return obstacle
     message = f"The endpoint {live.status.id} is back in its region. Waiting for K-ORC to refresh its status."
-    return ChildState(phase=Phase.WAITING, message=message, writes=(force_korc_retry(live, seen.now),), child=live)
+    return waiting_for_write(live, message, force_korc_retry(live, seen.now))
 
 
 def _makes_korc_write(due: Write, live: Child) -> bool:
