@@ -23,9 +23,9 @@ from workflows.logins import clouds, passwords
 from workflows.logins.condition import ConditionReasons
 from workflows.logins.credentials import generation_in
 from workflows.logins.delivery import layout
+from workflows.logins.generations import CredentialTerms
 from workflows.logins.login import PasswordState
 from workflows.logins.restriction import IMPORT, Restriction
-from workflows.logins.terms import CredentialTerms
 from workflows.reconcile.observed import Body
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import ObservedOrder, StepInput

@@ -25,10 +25,9 @@ from workflows.keystone.teardown.revocation import revocations
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.logins import condition, legacy, restriction_imports
 from workflows.logins.condition import ConditionReasons
-from workflows.logins.generations import GenerationOrigin, Generations, has_failed_permanently
+from workflows.logins.generations import CredentialTerms, GenerationOrigin, Generations, has_failed_permanently
 from workflows.logins.login import Login, decide_login, needs_disabled_check, withdraw_user_password
 from workflows.logins.rejected_password import forget_retries
-from workflows.logins.terms import CredentialTerms
 from workflows.reconcile.decision import Decision, Write, WriteOperation, write
 from workflows.reconcile.observed import Observed, reference_to
 from workflows.reconcile.ownership import describe_foreign_child

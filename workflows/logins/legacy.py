@@ -8,8 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from workflows.logins.clouds import Cloud, quote_yaml
-from workflows.logins.generations import Generations
-from workflows.logins.terms import ROLES
+from workflows.logins.generations import ROLES, Generations
 from workflows.reconcile.decision import Write, annotate
 from workflows.reconcile.observed import reference_to
 

@@ -16,9 +16,8 @@ from workflows.keystone.child import decide_child
 from workflows.keystone.declared import ROLES as ROLE_IMPORTS
 from workflows.keystone.declared import SERVICES
 from workflows.keystone.provision.probing import repeat_if_stale
-from workflows.logins.generations import SUFFICIENT_ROLES, Generations
+from workflows.logins.generations import ROLES, SUFFICIENT_ROLES, Generations
 from workflows.logins.restriction import IMPORT, ORDER_GENERATION, RESTRICTION, lacks_role, referenced_imports
-from workflows.logins.terms import ROLES
 from workflows.reconcile.decision import Write, WriteOperation, annotate, patch, write
 from workflows.reconcile.observed import Body, reference_to
 

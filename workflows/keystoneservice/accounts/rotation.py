@@ -21,7 +21,7 @@ from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import schedule
 from workflows.logins.condition import ConditionReasons
-from workflows.logins.terms import CredentialTerms
+from workflows.logins.generations import CredentialTerms
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.times import jitter_fraction, parse_rfc3339
 

@@ -58,11 +58,18 @@ from workflows.keystoneapplicationcredential.decide import REPORTING
 from workflows.keystoneservice.accounts import rotation
 from workflows.logins import rejected_password, restriction_imports
 from workflows.logins.credentials import decide_credentials, decide_retirement, decide_revocations
-from workflows.logins.generations import SUFFICIENT_ROLES, GenerationOrigin, Generations
+from workflows.logins.generations import (
+    LEFTOVERS,
+    ROLES,
+    SCOPE,
+    SUFFICIENT_ROLES,
+    CredentialTerms,
+    GenerationOrigin,
+    Generations,
+)
 from workflows.logins.login import Login, PasswordState, decide_login, withdraw_user_password
 from workflows.logins.restriction import ORDER_GENERATION, Restriction, RestrictionImports
 from workflows.logins.restriction_imports import was_restriction_pruned
-from workflows.logins.terms import LEFTOVERS, ROLES, SCOPE, CredentialTerms
 from workflows.reconcile.decision import Decision, WriteOperation
 from workflows.reconcile.observed import Body, fingerprint
 from workflows.reconcile.verdict import not_ready

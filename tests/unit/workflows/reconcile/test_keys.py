@@ -37,9 +37,9 @@ from workflows.keystoneroleassignment import duplicates, refusals
 from workflows.keystoneservice import manifests as services
 from workflows.keystoneservice.delivering.delivery import remote_key
 from workflows.keystoneuser import manifests as users
+from workflows.logins.generations import CredentialTerms
 from workflows.logins.login import Login
 from workflows.logins.restriction import Restriction
-from workflows.logins.terms import CredentialTerms
 from workflows.mariadbdatabase import manifests as databases
 from workflows.rabbitmqvhost.delivery import LAYOUT
 from workflows.rabbitmqvhost.topology import Topology
