@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.databases import Ordering
 from tests.support.services import ACCOUNT, CATALOG
-from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, SERVICE, USER, Order, Tenant
+from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, SERVICE, USER, Order, Tenant, encoded
 from tests.support.world import World
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET, SECRET_STORE, VAULT_DYNAMIC_SECRET
 from workflows.mariadbdatabase import manifests, reasons
@@ -27,6 +27,11 @@ async def secrets(world: World) -> dict[str, dict[str, bytes]]:
     return found
 
 
+async def set_keystone_ca(world: World, certificate: str | None) -> None:
+    data = encoded({"cacert": certificate}) if certificate else {"cacert": None}
+    await world.admin.patch(SECRET, world.plane_ns, "k-orc-clouds-yaml", {"data": data})
+
+
 async def ready_order(tenant: Tenant, kind: str) -> Order:
     if kind == SERVICE:
         order = await tenant.order(SERVICE, account=ACCOUNT)
@@ -40,6 +45,7 @@ async def ready_order(tenant: Tenant, kind: str) -> Order:
 
 @pytest.mark.parametrize("kind", [USER, CREDENTIAL, SERVICE])
 async def test_removed_secret_field_leaves_nothing_in_any_secret_or_in_openbao(tenant: Tenant, kind: str) -> None:
+    await set_keystone_ca(tenant.world, "PEM")  # `caFile` has no effect without it
     order = await ready_order(tenant, kind)
     fields = LOGIN_FIELDS | ({"projectRef": {"name": "shop"}} if kind == USER else {})
 
@@ -54,6 +60,18 @@ async def test_removed_secret_field_leaves_nothing_in_any_secret_or_in_openbao(t
         await order.edit(secret=None)
         await order.converge()
         assert await values() == before, field
+
+
+async def test_removed_ca_certificate_leaves_the_secrets_of_a_service(tenant: Tenant) -> None:
+    async def holders() -> list[str]:
+        return [name for name, values in (await secrets(tenant.world)).items() if "cacert" in values]
+
+    await set_keystone_ca(tenant.world, "PEM")
+    order = await ready_order(tenant, SERVICE)
+    assert order.delivered.name in await holders()
+    await set_keystone_ca(tenant.world, None)
+    await order.converge()
+    assert await holders() == []
 
 
 @pytest.mark.parametrize("kind", [USER, CREDENTIAL, SERVICE])
