@@ -90,7 +90,7 @@ async def test_open_teardowns_finish_and_leave_nothing(real_stack, tmp_path, cha
         async with real_stack.without("korc", "standin-database", "topology-operator"):
             await asyncio.gather(*(order.delete() for order in orders))
             for order in orders:
-                await until(order.live, lambda live: "Deletion waits" in condition(live, "Ready")["message"], 300)
+                await until(order.live, lambda live: condition(live, "Ready")["status"] == "False", 120)
             if change != "both releases side by side":
                 await install(real_stack, CHECKOUT if change == "upgrade" else release)
         for order in orders:
