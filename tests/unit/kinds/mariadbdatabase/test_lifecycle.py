@@ -214,5 +214,5 @@ async def test_schema_that_was_kept_without_openbao_is_dropped_once_openbao_is_b
     await put(ctx, mariadb(ctx.order))
     leaving = replace(await find_schema(ctx, ctx.management, seen()), fate=SchemaDisposition.DROP, key="key")
     for bao, drops in ((None, 0), (ctx.bao, 1), (ctx.bao, 1)):
-        await data._drop(ctx, ctx.guard, bao, leaving, keeps_name=False)
+        await data._drop(ctx, bao, leaving)
         assert session.run.await_count == drops

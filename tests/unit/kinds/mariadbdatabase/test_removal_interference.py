@@ -86,7 +86,7 @@ def without_plane(ctx: DatabaseContext) -> DatabaseContext:
 @pytest.mark.parametrize(
     ("fate", "state", "settled", "frees_name", "adds_key"),
     [
-        (SchemaDisposition.UNKEYED, "", [SchemaDisposition.UNKEYED], True, False),
+        (SchemaDisposition.UNKEYED, "", [SchemaDisposition.RELEASED], True, False),
         (SchemaDisposition.UNKEYED, "users left", [SchemaDisposition.KEPT], False, True),
         (SchemaDisposition.UNKEYED, "Database left", [], False, False),
         (SchemaDisposition.UNKEYED, "Database left, unconfirmed", [SchemaDisposition.KEPT], False, False),
@@ -125,7 +125,7 @@ async def test_schema_that_is_kept_for_lack_of_openbao_is_not_journaled(monkeypa
     ctx, once = database_context(), stub(monkeypatch, DatabaseContext, "once", SchemaDisposition.KEPT.name)
     await put(ctx, manifests.mariadb(ctx.order))
     leaving = replace(await schema.find_schema(ctx, ctx.management, seen()), fate=SchemaDisposition.DROP)
-    await data._drop(ctx, ctx.guard, None, leaving, keeps_name=False)
+    await data._drop(ctx, None, leaving)
     once.assert_not_awaited()
 
 
