@@ -40,11 +40,13 @@ def default_domains(auth: Mapping[str, str], config: Mapping[str, Any]) -> dict[
     """Returns the default domain for a user and a project that have a name and no domain, as `openstack` does."""
     settings = {**config, **(config.get("auth") or {})}
     default = str(settings.get("default_domain") or settings.get("default_domain_id") or "default")
-    domains = {}
-    for owner, name in (("user", "username"), ("project", "project_name")):
-        if name in auth and not {f"{owner}_domain_name", f"{owner}_domain_id"} & auth.keys():
-            domains[f"{owner}_domain_id"] = default
-    return domains
+    return {f"{owner}_domain_id": default for owner in lacking_domain(auth)}
+
+
+def lacking_domain(auth: Mapping[str, str]) -> list[str]:
+    """Returns those of `user` and `project` that have a name and no domain."""
+    named = [owner for owner, name in (("user", "username"), ("project", "project_name")) if name in auth]
+    return [owner for owner in named if not {f"{owner}_domain_name", f"{owner}_domain_id"} & auth.keys()]
 
 
 def auth_plugin(auth_url: str, auth: Mapping[str, Any]) -> v3.Auth:

@@ -112,9 +112,8 @@ def _parse_cloud(clouds_yaml: str, cloud_name: str) -> tuple[str, dict[str, str]
     except (yaml.YAMLError, AttributeError, LookupError, TypeError, ValueError):
         raise OpenStackError(f"K-ORC's credential Secret has no usable cloud {cloud_name!r}") from None
     # K-ORC also accepts one domain for both the user and the project.
-    for owner, name in (("user", "username"), ("project", "project_name")):
-        if name in auth and not {f"{owner}_domain_name", f"{owner}_domain_id"} & auth.keys():
-            auth |= {f"{owner}_{key}": given[key] for key in ("domain_name", "domain_id") if key in given}
+    for owner in authentication.lacking_domain(auth):
+        auth |= {f"{owner}_{key}": given[key] for key in ("domain_name", "domain_id") if key in given}
     return f"{auth_url}/v3", auth | authentication.default_domains(auth, cloud)
 
 
