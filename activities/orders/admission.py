@@ -1,0 +1,172 @@
+"""Reads an order with its ControlPlane and lockouts, and runs the gates that decide whether its steps may start."""
+
+from __future__ import annotations
+
+import logging
+from typing import Any, NamedTuple
+
+from temporalio.exceptions import ApplicationError
+
+from activities.clients.errors import ClusterError
+from activities.clients.kube import namespaces
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
+from activities.orders.cluster_names import ClusterNames
+from activities.orders.lockouts import LockoutReader
+from activities.orders.parsing import parse_order, with_lifted_pause, with_plane_pause, with_rotation
+from activities.orders.planes import plane_of_tenant
+from activities.step.errors import will_be_retried
+from activities.step.options import StepOptions
+from workflows.api.controlplane import ControlPlane, parse_plane_for_namespace
+from workflows.api.kinds import CONTROL_PLANE
+from workflows.api.lockout import Lockout
+from workflows.declaration.kind import OrderKind, Registry
+from workflows.reconcile import gates
+from workflows.reconcile.concurrency import run_concurrently
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.payloads import (
+    AdmissionResult,
+    LifecycleState,
+    ObservedOrder,
+    StepInput,
+)
+from workflows.reconcile.verdict import Verdict
+
+_log = logging.getLogger(__name__)
+
+
+class OrderReadResult(NamedTuple):
+    """An order as it was read, with its body and its cluster. Those two are None if the order counts as gone."""
+
+    admitted: AdmissionResult
+    raw: Object | None = None
+    home: Cluster | None = None
+
+
+class AdmissionReader:
+    """Reads orders of all kinds and clusters for the shared activities."""
+
+    def __init__(self, clusters: Clusters, kinds: Registry, cluster_names: ClusterNames, options: StepOptions) -> None:
+        self._clusters = clusters
+        self._kinds = kinds
+        self._cluster_names = cluster_names
+        self._options = options
+        self._lockouts = LockoutReader(clusters, cluster_names)
+        self._namespaces = namespaces.NamespaceUidCache()
+
+    async def _read_order(self, ref: OrderRef) -> OrderReadResult:
+        """Reads the order without its plane.
+
+        The order counts as gone if this installation does not manage it, or manages it under another cluster name.
+        """
+        not_served = OrderReadResult(AdmissionResult(state=LifecycleState.GONE, unknown=True))
+        try:
+            home = await self.order_cluster(ref)
+        except UnregisteredCluster as error:
+            _log.info("skipped: %s", error, extra={"order": ref.workflow_id, "cluster": ref.cluster})
+            return not_served
+        kind = self._kinds[ref.kind]
+        raw = await home.get(kind.resource, ref.namespace, ref.name)
+        if raw is None:
+            return OrderReadResult(AdmissionResult(state=LifecycleState.GONE))
+        if not self._kinds.serves(ref.kind, raw):
+            _log.info("skipped: not managed by this installation", extra={"order": ref.workflow_id})
+            return not_served
+
+        order = with_rotation(parse_order(raw, kind.finalizer, self._options.target_check), kind, raw)
+        oldest_name = (await self._cluster_names.names(ref, order.uid))[0]
+        if oldest_name != ref.cluster:
+            text = "skipped: cluster %s was first registered as %s, and the order is reconciled under that name"
+            _log.info(text, ref.cluster, oldest_name, extra={"order": ref.workflow_id, "cluster": ref.cluster})
+            return not_served
+        state = LifecycleState.DELETING if raw["metadata"].get("deletionTimestamp") else LifecycleState.PRESENT
+        return OrderReadResult(AdmissionResult(state=state, order=order), raw, home)
+
+    async def read_without_gates(self, ref: OrderRef) -> AdmissionResult:
+        """Reads the order and its plane."""
+        admitted = (await self._read_order(ref)).admitted
+        if admitted.state is LifecycleState.GONE:
+            return admitted
+        try:
+            plane = await self._read_plane(ref, admitted.order)
+        except ClusterError as error:
+            if will_be_retried(error):
+                raise
+            return admitted.model_copy(update={"trouble": str(error)})
+        return with_plane_pause(admitted.model_copy(update={"plane": plane}))
+
+    async def read_with_gates(self, ref: OrderRef) -> OrderReadResult:
+        """Reads the order. Unless it is deleted, also reads its plane and lockouts, and runs the gates."""
+        admitted, raw, home = await self._read_order(ref)
+        if home is None or admitted.state is LifecycleState.DELETING:
+            return OrderReadResult(admitted, raw, home)
+        kind = self._kinds[ref.kind]
+        order = admitted.order
+        if gate := gates.check_cluster_name(ref) or gates.check_order_name(ref):
+            return OrderReadResult(self._rejected(ref, admitted, gate), raw, home)
+        try:
+            admitted = admitted.model_copy(update={"plane": await self._read_plane(ref, order)})
+            # Skip these reads if the namespace is not assigned. Such an order is frozen, and must
+            # not cause more requests.
+            lockouts: list[Lockout] = []
+            if kind.consent(ref, order.plane_key, admitted.plane) is None:
+                # `run_concurrently` waits for both reads even if one fails. Reading the lockouts can transfer a claim,
+                # and that write must not outlast the activity.
+                reads: list[Any] = await run_concurrently(
+                    self._lockouts.of(ref, order, admitted.plane), self._namespace_uid(ref, order, home)
+                )
+                lockouts, namespace_uid = reads
+                order = order.model_copy(update={"namespace_uid": namespace_uid})
+                admitted = admitted.model_copy(update={"order": order})
+        except ClusterError as error:
+            if will_be_retried(error):
+                raise
+            return OrderReadResult(admitted.model_copy(update={"trouble": str(error)}), raw, home)
+        return OrderReadResult(self._apply_gates(ref, admitted, lockouts), raw, home)
+
+    async def _namespace_uid(self, ref: OrderRef, order: ObservedOrder, home: Cluster) -> str:
+        """Returns the uid for the owner reference of a delivered Secret. It is empty if the kind delivers none."""
+        if not self._kinds[ref.kind].delivers:
+            return ""
+        return await self._namespaces.uid(home, ref.namespace, order.uid)
+
+    def _apply_gates(self, ref: OrderRef, admitted: AdmissionResult, lockouts: list[Lockout]) -> AdmissionResult:
+        """Runs the gates, and sets `refused` for the first that fails."""
+        kind = self._kinds[ref.kind]
+        if closed := next((lockout for lockout in lockouts if lockout.closed), None):
+            return self._rejected(ref, admitted, gates.access_revoked_failure(ref, closed))
+        gate = kind.consent(ref, admitted.order.plane_key, admitted.plane)
+        if gate is None and admitted.plane is not None:
+            # Apply the ControlPlane's gates and pause only to an assigned namespace, because they would reveal to other
+            # namespaces that the ControlPlane exists.
+            gate = kind.gate(admitted.plane)
+            admitted = with_plane_pause(with_lifted_pause(admitted, lockouts))
+        return admitted if gate is None else self._rejected(ref, admitted, gate)
+
+    def _rejected(self, ref: OrderRef, admitted: AdmissionResult, gate: gates.GateFailure) -> AdmissionResult:
+        kind = self._kinds[ref.kind]
+        return with_refusal(kind, ref, admitted, gate, kind.refused(admitted.order.spec, gate))
+
+    async def order_cluster(self, ref: OrderRef) -> Cluster:
+        try:
+            return await self._clusters.get(ref.cluster)
+        except BadKubeconfig as error:
+            raise ApplicationError(str(error), type="BadKubeconfig", non_retryable=True) from None
+
+    async def _read_plane(self, ref: OrderRef, order: ObservedOrder) -> ControlPlane | None:
+        namespace, _, name = order.plane_key.partition("/")
+        management = self._clusters.management
+        raw = await management.reads.since_scheduled(CONTROL_PLANE, namespace, name) if name else None
+        if not raw:
+            return None
+        if ref.kind == CONTROL_PLANE.kind:
+            return parse_plane_for_namespace(raw, ref.namespace, ref.cluster)
+        return await plane_of_tenant(management, self._kinds, raw, ref.namespace, ref.cluster)
+
+
+def with_refusal(
+    kind: OrderKind, ref: OrderRef, admitted: AdmissionResult, gate: gates.GateFailure, verdicts: tuple[Verdict, ...]
+) -> AdmissionResult:
+    """Sets `refused` to the verdicts of a failed gate, and to those of the conditions that wait for it."""
+    waiting = kind.waiting_verdicts(StepInput(ref=ref, order=admitted.order, plane=admitted.plane), gate)
+    return admitted.model_copy(update={"refused": verdicts + waiting})
