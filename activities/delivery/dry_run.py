@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 from activities.clients.errors import ClusterError, error_context
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import ClusterReader, Object
 from activities.delivery import passwords
 from activities.delivery.backup import Values
 from workflows.api.kinds import SECRET
@@ -22,7 +22,9 @@ def with_next_password(values: Values) -> Values:
     return {**values, "password": passwords.new()}
 
 
-async def apply(cluster: Cluster, secret: Object, marks: OwnershipMarks, seen: Observed, if_denied: str = "") -> str:
+async def apply(
+    cluster: ClusterReader, secret: Object, marks: OwnershipMarks, seen: Observed, if_denied: str = ""
+) -> str:
     """Tries to apply the manifest of an order's Secret, which may be missing."""
     live = seen.of(secret)
     if live is not None and not marks.own(live.metadata):
@@ -30,7 +32,7 @@ async def apply(cluster: Cluster, secret: Object, marks: OwnershipMarks, seen: O
     return await _attempt(lambda: cluster.apply(SECRET, secret, force=True, dry_run=True), secret, seen, if_denied)
 
 
-async def patch(cluster: Cluster, secret: Object, seen: Observed, if_denied: str) -> str:
+async def patch(cluster: ClusterReader, secret: Object, seen: Observed, if_denied: str) -> str:
     """Tries to merge the manifest into an existing Secret. Unlike an apply, that can remove another manager's keys."""
     change = {"metadata": secret["metadata"], "data": secret["data"]}
     return await _attempt(lambda: cluster.patch(*ObjectKey.of(secret), change, dry_run=True), secret, seen, if_denied)

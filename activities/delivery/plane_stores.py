@@ -13,7 +13,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from activities.clients.errors import ClusterError
-from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
 from workflows.api.controlplane import ControlPlane, allowed_namespaces, with_namespace_lists
 from workflows.api.kinds import CONTROL_PLANE
@@ -70,7 +69,7 @@ async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> MissingStore
     pending: dict[str, list[Body]] = {}
     for body in due:
         pending.setdefault(body["metadata"]["namespace"], []).append(body)
-    errors = await _write_pending_stores(ctx, ctx.guard, pending) if ctx.guard else {}
+    errors = {} if ctx.read_only else await _write_pending_stores(ctx, pending)
 
     if not (pending or errors):
         return MissingStores()
@@ -96,7 +95,7 @@ async def _objects_to_write(ctx: StepContext, wanted: Sequence[Body]) -> list[Bo
     return list(due.values())
 
 
-async def _write_pending_stores(ctx: StepContext, guard: WriteGuard, pending: dict[str, list[Body]]) -> dict[str, str]:
+async def _write_pending_stores(ctx: StepContext, pending: dict[str, list[Body]]) -> dict[str, str]:
     """Writes the store of each namespace in `pending`, until the step's deadline is near.
 
     It removes the namespaces that it has tried from `pending`, and returns the errors by namespace.
@@ -108,7 +107,7 @@ async def _write_pending_stores(ctx: StepContext, guard: WriteGuard, pending: di
     queue.sort(key=lambda namespace: namespace == ctx.plane.namespace)
 
     async def work() -> None:
-        while queue and guard.left > _RESERVE_SECONDS:
+        while queue and ctx.seconds_left > _RESERVE_SECONDS:
             namespace = queue.pop()
             try:
                 await _write_store(ctx, pending.pop(namespace))

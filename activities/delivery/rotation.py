@@ -32,8 +32,7 @@ async def request_generation(ctx: StepContext, kind: Kind, suffix: str, generati
         for key, number in ((REQUESTED, generation), (REVOKED, revoked))
         if number_in(live.metadata.annotations.get(key, "")) < number
     }
-    if ctx.guard is not None and raised:
-        await ctx.guard.check()
+    if not ctx.read_only and raised:
         metadata = {"uid": live.metadata.uid, "annotations": raised}
-        await ctx.management.patch(kind, namespace, name, {"metadata": metadata})
+        await ctx.writer.patch(kind, namespace, name, {"metadata": metadata})
         _log.info("generation %d requested", generation, extra={**ctx.log, "revokedGeneration": revoked})

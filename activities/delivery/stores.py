@@ -11,7 +11,7 @@ from datetime import timedelta
 
 from activities.clients.errors import Conflict, NotServed
 from activities.clients.kube import namespaces
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import ClusterReader, Object
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
@@ -135,13 +135,12 @@ async def _trigger_store_recheck(ctx: StepContext, store: Child) -> None:
     if EXTERNAL_SECRETS.is_retried(store, seen.now):
         ctx.retries.going_on = True
     for due in EXTERNAL_SECRETS.wake(store, seen, removing=False):
-        if ctx.guard is None:
+        if ctx.read_only:
             ctx.note_skipped_write()
             continue
-        await ctx.guard.check()
         meta = {**due.body["metadata"], "resourceVersion": store.metadata.resource_version}
         with suppress(Conflict):
-            await ctx.management.patch(*due.key, {"metadata": meta})
+            await ctx.writer.patch(*due.key, {"metadata": meta})
 
 
 @implements(PUSHES)
@@ -154,7 +153,7 @@ async def mark_stranded_push_secrets(ctx: StepContext, projection: Projection) -
             projection.mark_stranded(push)
 
 
-async def is_stranded(cluster: Cluster, push: Child, *, last: bool = False) -> bool:
+async def is_stranded(cluster: ClusterReader, push: Child, *, last: bool = False) -> bool:
     """True if the PushSecret can never delete its copy, because its store is gone or can never work again.
 
     last  this is the final check, so any store in a terminating namespace counts as gone
@@ -173,7 +172,7 @@ async def is_stranded(cluster: Cluster, push: Child, *, last: bool = False) -> b
     return True
 
 
-async def _lacks_credentials(cluster: Cluster, store: Object, namespace: str) -> bool:
+async def _lacks_credentials(cluster: ClusterReader, store: Object, namespace: str) -> bool:
     """True if the store needs a Secret or ServiceAccount in this namespace that does not exist."""
     for kind, name in credentials_of(store, namespace):
         if await cluster.get(kind, namespace, name) is None:
@@ -181,7 +180,7 @@ async def _lacks_credentials(cluster: Cluster, store: Object, namespace: str) ->
     return False
 
 
-async def _is_terminating(cluster: Cluster, namespace: str) -> bool:
+async def _is_terminating(cluster: ClusterReader, namespace: str) -> bool:
     """True if the namespace is being deleted, so that nothing can be created in it."""
     raw = await namespaces.read(cluster, namespace)
     return raw is not None and "deletionTimestamp" in raw["metadata"]

@@ -102,7 +102,7 @@ async def check_plane_database(ctx: StepContext) -> Decision:
 def _warn_of_failed_probe(ctx: StepContext, before: Condition | None, verdict: Verdict) -> None:
     """Logs a failed probe once, when the status is about to report it. A read-only check logs nothing."""
     is_reported = before is not None and before.reason == verdict.reason
-    if verdict.reason in korc.CLASSES and not is_reported and ctx.guard is not None:
+    if verdict.reason in korc.CLASSES and not is_reported and not ctx.read_only:
         text = "the admin credential does not work (%s), so the ControlPlane's Keystone orders wait: %s"
         _log.warning(text, verdict.reason, verdict.message, extra=ctx.log)
 
@@ -144,7 +144,7 @@ async def _run_statement(ctx: StepContext, bao: OpenBaoAddress) -> Decision:
     secret = await ctx.management.get(SECRET, plane.namespace, CLIENT)
     pair = {key: text_of(secret, key).encode() for key in CLIENT_KEYS}
     async with ctx.openbao.session(bao, pair, time.monotonic() + _OPENBAO_SECONDS) as session:
-        await session.run(*database.connection_test_role(plane))
+        await session.query(*database.connection_test_role(plane))
     return Decision(verdict=database.onboarded_verdict(plane))
 
 
@@ -236,12 +236,11 @@ async def _has_children(ctx: StepContext) -> bool:
 async def _clear_rejection_record(ctx: StepContext, probing: AdminProbeInput, projection: Projection) -> None:
     """Deletes the record of a refused login once the login has changed, or after a `resync`, so that it is probed."""
     refusal = manifests.rejected_credential_lease(ctx.children)
-    if ctx.guard is None or projection.seen.of(refusal) is None:
+    if ctx.read_only or projection.seen.of(refusal) is None:
         return
     if probe.is_credential_rejected(probing, projection.seen) and not ctx.inputs.resync:
         return
-    await ctx.guard.check()
-    await claims.drop(ctx.management, ctx.plane.namespace, ctx.marks.labels, keep=(probed_login.lease_name(ctx.plane),))
+    await claims.drop(ctx.writer, ctx.plane.namespace, ctx.marks.labels, keep=(probed_login.lease_name(ctx.plane),))
     await projection.get(refusal)
 
 

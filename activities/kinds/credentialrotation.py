@@ -70,8 +70,7 @@ async def rotate_credential(ctx: StepContext) -> Decision:
         return Decision(verdict=credential)
 
     decision = decide(spec, order.generation, status, credential.target)
-    if decision.request and ctx.guard is not None:
-        await ctx.guard.check()
+    if decision.request and not ctx.read_only:
         # Record the start only once per spec generation, so that a retry does not mistake the new
         # credential for the one to replace.
         if status.last_triggered_generation != order.generation:
@@ -96,7 +95,7 @@ async def _record_start(ctx: StepContext, resource_version: str, replaces: str, 
             "targetState": target.state or None,
         },
     }
-    await ctx.home.patch(CREDENTIAL_ROTATION, ref.namespace, ref.name, change, sub="status")
+    await ctx.writer.on(ctx.home).patch(CREDENTIAL_ROTATION, ref.namespace, ref.name, change, sub="status")
 
 
 async def _admin_credential(ctx: StepContext) -> _RotatableCredential | Verdict:
@@ -127,7 +126,7 @@ async def _request_admin_credential(ctx: StepContext, live: Child | None) -> Non
     emptied = {key: "" for key in targets.ADMIN_MARKS if meta.annotations.get(key)}
     if emptied:
         change = {"metadata": {"resourceVersion": meta.resource_version, "annotations": emptied}}
-        await ctx.management.patch(KORC_APPLICATION_CREDENTIAL, meta.namespace, meta.name, change)
+        await ctx.writer.patch(KORC_APPLICATION_CREDENTIAL, meta.namespace, meta.name, change)
 
 
 async def _read_account_credential(ctx: StepContext, name: str) -> _RotatableCredential | Verdict:
@@ -184,7 +183,7 @@ async def _read_child(ctx: StepContext, resource: Kind, namespace: str, name: st
 
 async def _record_event(ctx: StepContext, reason: str, message: str) -> None:
     """Creates an Event on the rotation, at most once for each reason and generation of the spec."""
-    if ctx.guard is None:
+    if ctx.read_only:
         return
     ref = ctx.inputs.ref
     order = ctx.inputs.order
@@ -202,7 +201,7 @@ async def _record_event(ctx: StepContext, reason: str, message: str) -> None:
         "lastTimestamp": now,
     }
     try:
-        await ctx.management.create(EVENT, body)
+        await ctx.writer.create(EVENT, body)
     except Conflict:
         # An earlier attempt of this step has already created the Event.
         return

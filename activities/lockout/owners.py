@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from activities.clients.errors import NotServed
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import ClusterReader, Object
 from workflows.api.kinds import LEASE, Kind
 from workflows.api.lockout import Lockout
 from workflows.declaration import owners
@@ -14,7 +14,9 @@ from workflows.declaration.steps import cutoffs_for
 from workflows.reconcile.order import OrderRef
 
 
-async def find_orders(management: Cluster, kind: OrderKind, lockout: Lockout, *, with_traces: bool) -> list[OrderRef]:
+async def find_orders(
+    management: ClusterReader, kind: OrderKind, lockout: Lockout, *, with_traces: bool
+) -> list[OrderRef]:
     """Returns the namespace's orders of this kind that have a claim, or a child that gives access.
 
     with_traces  also lists the kinds in each cutoff's `traces`, such as Secrets, to find an unfinished revocation
@@ -34,7 +36,7 @@ async def find_orders(management: Cluster, kind: OrderKind, lockout: Lockout, *,
     return owners.owners(kind, lockout, children, claims)
 
 
-async def _list(management: Cluster, kind: Kind, namespace: str, labels: Mapping[str, str]) -> list[Object]:
+async def _list(management: ClusterReader, kind: Kind, namespace: str, labels: Mapping[str, str]) -> list[Object]:
     try:
         # Read Leases in full, because their holder is in the spec. For other kinds, the labels are enough.
         listed = await management.list(kind, namespace, labels=labels, metadata_only=kind != LEASE)

@@ -9,7 +9,8 @@ from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 
 from activities.clients.errors import Conflict
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import ClusterReader, Object
+from activities.projection.writer import Writer
 from workflows.api.kinds import LEASE
 from workflows.reconcile.decision import Write
 from workflows.reconcile.naming import EXACT
@@ -23,22 +24,22 @@ def manifest(namespace: str, name: str, holder: str, labels: Mapping[str, str]) 
     }
 
 
-async def claim(cluster: Cluster, namespace: str, name: str, holder: str, labels: Mapping[str, str]) -> str | None:
+async def claim(writer: Writer, namespace: str, name: str, holder: str, labels: Mapping[str, str]) -> str | None:
     """Tries to claim the name and returns its holder. None means that the Lease has just vanished: try again."""
     try:
-        await cluster.create(LEASE, manifest(namespace, name, holder, labels))
+        await writer.create(LEASE, manifest(namespace, name, holder, labels))
     except Conflict:
-        return await holder_of(cluster, namespace, name)
+        return await holder_of(writer.cluster, namespace, name)
     return holder
 
 
-async def holder_of(cluster: Cluster, namespace: str, name: str) -> str | None:
+async def holder_of(cluster: ClusterReader, namespace: str, name: str) -> str | None:
     """The holder of the claim, or None if the name is unclaimed."""
     live = await cluster.get(LEASE, namespace, name)
     return str((live.get("spec") or {}).get("holderIdentity") or "") if live else None
 
 
-async def rival_of_all_spellings(cluster: Cluster, wanted: Write, claimant: str) -> str | None:
+async def rival_of_all_spellings(cluster: ClusterReader, wanted: Write, claimant: str) -> str | None:
     """Returns the other order that holds an old claim on the wanted name, or None.
 
     A service's claim covers one spelling of its name. The claims of earlier releases cover all spellings, such as
@@ -52,11 +53,11 @@ async def rival_of_all_spellings(cluster: Cluster, wanted: Write, claimant: str)
     return None if holder == claimant else holder
 
 
-async def relabel(cluster: Cluster, namespace: str, name: str, labels: Mapping[str, str | None]) -> None:
+async def relabel(writer: Writer, namespace: str, name: str, labels: Mapping[str, str | None]) -> None:
     """Changes the claim's labels, not its holder. A value of None removes the label."""
-    await cluster.patch(LEASE, namespace, name, {"metadata": {"labels": dict(labels)}})
+    await writer.patch(LEASE, namespace, name, {"metadata": {"labels": dict(labels)}})
 
 
-async def drop(cluster: Cluster, namespace: str, labels: Mapping[str, str], keep: Collection[str] = ()) -> None:
+async def drop(writer: Writer, namespace: str, labels: Mapping[str, str], keep: Collection[str] = ()) -> None:
     """Deletes every claim with these labels, except the names in `keep`."""
-    await cluster.delete_all(LEASE, namespace, labels, keep)
+    await writer.delete_all(LEASE, namespace, labels, keep)

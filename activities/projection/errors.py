@@ -15,3 +15,7 @@ class StepExpired(StepError):
 
 class ChangedBack(StepError):
     """A policy or another controller reverts the step's write at once, so repeating it would never end."""
+
+
+class ReadOnlyWrite(Exception):
+    """A read-only check, or a step of a paused order, has asked for the writer. That is a bug in the step."""

@@ -14,8 +14,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from activities.clients.errors import Conflict, NotServed
-from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.cluster import ClusterReader
 from activities.projection import claims
+from activities.projection.writer import Writer
 from workflows.api.kinds import LEASE, Kind
 from workflows.api.meta import Meta
 from workflows.declaration.kind import OrderKind
@@ -45,8 +46,8 @@ class PrefixOwner:
 class ChildPrefix:
     """The child prefix of one order, in its ControlPlane's namespace."""
 
-    def __init__(self, management: Cluster, kind: OrderKind, inputs: StepInput) -> None:
-        self._management = management
+    def __init__(self, management: ClusterReader, kind: OrderKind, inputs: StepInput) -> None:
+        self.management = management
         self._kind = kind
         self._ref = inputs.ref
         self._namespace = inputs.order.plane_namespace
@@ -77,24 +78,24 @@ class ChildPrefix:
             return await self.read_owner()
         return self._owner_of(await self._read(LEASE, self._lease_name))
 
-    async def claim(self) -> PrefixOwner:
-        """Creates the Lease, and returns its owner, which may be a faster order. The caller checks the write guard."""
+    async def claim(self, writer: Writer) -> PrefixOwner:
+        """Creates the Lease, and returns its owner, which may be a faster order."""
         labels = {**self._marks.labels, CLAIMS: PREFIX}
         body = claims.manifest(self._namespace, self._lease_name, self._ref.workflow_id, labels)
         try:
-            created = await self._management.create(LEASE, body)
+            created = await writer.create(LEASE, body)
         except Conflict:
             return self._owner_of(await self._read(LEASE, self._lease_name))
         return PrefixOwner(is_own=True, claim_uid=created["metadata"]["uid"])
 
-    async def release(self, owner: PrefixOwner) -> None:
+    async def release(self, writer: Writer, owner: PrefixOwner) -> None:
         """Deletes the order's Lease, if it has one.
 
         This needs no write guard, because it is bound to the Lease's uid. A check of the deadline at this point would
         make a slow teardown start over forever.
         """
         if owner.claim_uid:
-            await self._management.delete(LEASE, self._namespace, self._lease_name, owner.claim_uid)
+            await writer.unguarded.delete(LEASE, self._namespace, self._lease_name, owner.claim_uid)
 
     def _owner_of(self, lease: Meta | None) -> PrefixOwner:
         if lease is None:
@@ -113,7 +114,7 @@ class ChildPrefix:
     async def _read(self, resource: Kind, name: str) -> Meta | None:
         # List by name, because the worker lacks the `get` permission for some kinds.
         try:
-            listed = await self._management.list(resource, self._namespace, name=name, metadata_only=True)
+            listed = await self.management.list(resource, self._namespace, name=name, metadata_only=True)
         except NotServed:
             return None
         return next((Meta.model_validate(item["metadata"]) for item in listed["items"]), None)

@@ -8,22 +8,23 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from activities.clients.errors import NotServed
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import ClusterReader, Object
 from activities.clients.kube.other_planes import list_in_plane_namespaces
+from activities.projection import claims
 from activities.projection.cache import Cache
 from workflows.api.kinds import SECRET, Kind
 from workflows.reconcile.observed import ObjectKey
 
 _log = logging.getLogger(__name__)
 
-Elsewhere = Mapping[Kind | tuple[Kind, str], Cluster]
+Elsewhere = Mapping[Kind | tuple[Kind, str], ClusterReader]
 """The clusters of objects that are not on the management cluster: by kind, or by kind and name."""
 
 
 class WatchScope(NamedTuple):
     """What one watch covers: a kind in one namespace of one cluster."""
 
-    cluster: Cluster
+    cluster: ClusterReader
     kind: Kind
     namespace: str
 
@@ -39,7 +40,7 @@ class Reader:
 
     def __init__(
         self,
-        management: Cluster,
+        management: ClusterReader,
         elsewhere: Elsewhere,
         cache: Cache,
         labels: Mapping[str, str],
@@ -53,7 +54,7 @@ class Reader:
         self._labels = labels
         self._may_lack = may_lack
 
-    def cluster_of(self, key: ObjectKey) -> Cluster:
+    def cluster_of(self, key: ObjectKey) -> ClusterReader:
         return self._elsewhere.get((key.kind, key.name)) or self._elsewhere.get(key.kind, self.management)
 
     def scope_of(self, key: ObjectKey) -> WatchScope:
@@ -77,6 +78,14 @@ class Reader:
             self.cache.record_absent(key)
         for raw in found:
             self.cache.record(key.kind, raw)
+
+    async def get_claim(self, key: ObjectKey) -> None:
+        """Records the holder of a claim, or that its Lease does not exist."""
+        holder = await claims.holder_of(self.management, key.namespace, key.name)
+        if holder is None:
+            self.cache.record_absent(key)
+        else:
+            self.cache.claims[key.name] = holder
 
     async def list(self, key: ObjectKey, *, any_owner: bool = False, contents: bool = False) -> None:
         """Reads the order's objects of the key's kind into the cache, or only one if the key has a name.

@@ -38,7 +38,7 @@ async def check_deletion_blockers(ctx: StepContext, registry: Registry) -> tuple
     A step that writes waits a few seconds for sources that are being torn down, which saves a reconciliation.
     """
     kinds_on_cluster = registry.definitions(on_target=bool(ctx.inputs.ref.cluster))
-    deadline = time.monotonic() + LINGER_SECONDS if ctx.guard else 0.0
+    deadline = 0.0 if ctx.read_only else time.monotonic() + LINGER_SECONDS
     for reference in registry.references:
         if not reference.hold or reference.target != ctx.kind.resource or reference.source not in kinds_on_cluster:
             continue

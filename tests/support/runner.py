@@ -9,7 +9,8 @@ from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
 from activities.registry import FUNCTIONS
 from activities.step.options import StepOptions
-from activities.step.runner import StepRunner
+from activities.step.runner import CheckResult, StepRunner
+from tests.support import read_only
 from workflows.reconcile.payloads import RemovalOutcome, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY, with_planes
@@ -36,6 +37,14 @@ class Runner(StepRunner):
         registry = with_planes([planes]) if planes else REGISTRY
         super().__init__(clusters, openbao or OpenBao(), registry, FUNCTIONS, StepOptions(**options))
         vars(self).update(self.activities)
+
+    async def check(self, inputs: StepInput) -> CheckResult:
+        with read_only.checking():
+            return await super().check(inputs)
+
+    async def check_removal(self, inputs: StepInput) -> RemovalOutcome:
+        with read_only.checking():
+            return await super().check_removal(inputs)
 
     def __getstate__(self) -> dict[str, Any]:
         """Omits the activities, which are closures over this runner, and the threads. A copy has its own."""

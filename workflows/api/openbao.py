@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+from typing import Any, NewType
+
 from workflows.api.meta import Model
+
+ReadOnlyScript = NewType("ReadOnlyScript", dict[str, Any])
+"""A temporary database role whose SQL changes nothing, so that a read-only check may run it."""
 
 
 class KubernetesAuth(Model):

@@ -13,10 +13,9 @@ from dataclasses import replace
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.meta import Condition
-from workflows.api.openbao import CLIENT, LOGIN_OPTIONS, STORE_OPTIONS
+from workflows.api.openbao import CLIENT, LOGIN_OPTIONS, STORE_OPTIONS, ReadOnlyScript
 from workflows.controlplane import reasons
 from workflows.delivery import database_engine
-from workflows.delivery.database_engine import Role
 from workflows.reconcile import settings
 from workflows.reconcile.decision import Decision, WriteOperation, write
 from workflows.reconcile.observed import Observed, mention
@@ -84,10 +83,10 @@ def decide_certificate(plane: ControlPlane, seen: Observed) -> Decision:
     return waiting
 
 
-def connection_test_role(plane: ControlPlane) -> tuple[str, Role]:
+def connection_test_role(plane: ControlPlane) -> tuple[str, ReadOnlyScript]:
     """Returns name and body of the temporary OpenBao role for the check. Its statements change nothing in MariaDB."""
     role = database_engine.statement_role(plane.keystone_namespace, "DO 0")
-    return f"order.{plane.namespace}.plane-check", role
+    return f"order.{plane.namespace}.plane-check", ReadOnlyScript(role)
 
 
 def paused_verdict() -> Verdict:

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import re
 
+from workflows.api.openbao import ReadOnlyScript
 from workflows.delivery.database_engine import Role, fail_if_any, statement_role
 from workflows.mariadbdatabase import users
 
@@ -66,21 +67,25 @@ def drop_script(schema: str, key: str, keystone_namespace: str, *, with_data: bo
     return statement_role(keystone_namespace, *checks, users.stop_events(schema), _drop_statement(schema))
 
 
-def check_not_foreign_script(schema: str, key: str, keystone_namespace: str) -> Role:
+def check_not_foreign_script(schema: str, key: str, keystone_namespace: str) -> ReadOnlyScript:
     """Returns a read-only script that fails if the schema is foreign. A missing schema passes."""
-    return statement_role(keystone_namespace, _fail_if_foreign(schema, key))
+    return ReadOnlyScript(statement_role(keystone_namespace, _fail_if_foreign(schema, key)))
 
 
-def check_owned_script(schema: str, key: str, keystone_namespace: str) -> Role:
+def check_owned_script(schema: str, key: str, keystone_namespace: str) -> ReadOnlyScript:
     """Returns a read-only script that fails if the schema is foreign or missing."""
     marked = f"SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}' AND SCHEMA_COMMENT='{key}'"
-    return statement_role(keystone_namespace, fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({marked})"))
+    return ReadOnlyScript(
+        statement_role(keystone_namespace, fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({marked})"))
+    )
 
 
-def check_exists_script(schema: str, keystone_namespace: str) -> Role:
+def check_exists_script(schema: str, keystone_namespace: str) -> ReadOnlyScript:
     """Returns a read-only script that fails if the schema is missing. A foreign schema passes."""
     named = f"SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}'"
-    return statement_role(keystone_namespace, fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({named})"))
+    return ReadOnlyScript(
+        statement_role(keystone_namespace, fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({named})"))
+    )
 
 
 def drop_recreated_script(schema: str, keystone_namespace: str) -> Role:
@@ -92,9 +97,9 @@ def drop_recreated_script(schema: str, keystone_namespace: str) -> Role:
     return statement_role(keystone_namespace, check, _drop_statement(schema))
 
 
-def check_recreated_script(schema: str, keystone_namespace: str) -> Role:
+def check_recreated_script(schema: str, keystone_namespace: str) -> ReadOnlyScript:
     """Returns a read-only script that fails if the schema exists and mariadb-operator did not create it."""
-    return statement_role(keystone_namespace, fail_if_any(_select_if_made_by_hand(schema)))
+    return ReadOnlyScript(statement_role(keystone_namespace, fail_if_any(_select_if_made_by_hand(schema))))
 
 
 def cleanup_script(schema: str, keystone_namespace: str) -> Role:

@@ -12,11 +12,11 @@ import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from activities.clients import text_files
 from activities.clients.kube import kubeconfig as kubeconfigs
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import Cluster, ClusterReader, Object
 from activities.clients.kube.kubeconfig import BadKubeconfig as BadKubeconfig
 from activities.clients.kube.renewal import Renew
 from activities.clients.kube.transport import Transport
@@ -162,6 +162,15 @@ class _CachedClient(NamedTuple):
     cluster: Cluster
     version: str
     checked_at: float
+
+
+class ClusterReaders(Protocol):
+    """The part of `Clusters` that steps receive."""
+
+    @property
+    def management(self) -> ClusterReader: ...
+
+    async def get(self, name: str) -> ClusterReader: ...
 
 
 class Clusters:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from activities.clients.errors import ClusterError
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import ClusterReader, Object
 from workflows.api.kinds import NAMESPACE, Kind
 
 _MOST = 10_000
 
 
-async def read(cluster: Cluster, name: str) -> Object | None:
+async def read(cluster: ClusterReader, name: str) -> Object | None:
     """The namespace, or None if it is absent or forbidden, as on a cluster registered with older RBAC rules."""
     try:
         return await cluster.get(NAMESPACE, None, name)
@@ -19,7 +19,7 @@ async def read(cluster: Cluster, name: str) -> Object | None:
         raise
 
 
-async def is_gone(cluster: Cluster, name: str) -> bool:
+async def is_gone(cluster: ClusterReader, name: str) -> bool:
     """True if the namespace does not exist. False if reading it is forbidden.
 
     Objects outlive a force-deleted namespace. They can still be read and deleted, but older versions of
@@ -33,7 +33,7 @@ async def is_gone(cluster: Cluster, name: str) -> bool:
         raise
 
 
-async def has_outlived_namespace(cluster: Cluster, kind: Kind, namespace: str, name: str) -> bool:
+async def has_outlived_namespace(cluster: ClusterReader, kind: Kind, namespace: str, name: str) -> bool:
     """True if the object still exists although its namespace is gone, as after the namespace was force-deleted."""
     if not await is_gone(cluster, namespace):
         return False
@@ -47,7 +47,7 @@ class NamespaceUidCache:
     def __init__(self) -> None:
         self._uids: dict[str, str] = {}
 
-    async def uid(self, cluster: Cluster, name: str, order: str) -> str:
+    async def uid(self, cluster: ClusterReader, name: str, order: str) -> str:
         """The namespace's uid, cached under the order's uid. Empty if the namespace cannot be read."""
         if order not in self._uids:
             namespace = await read(cluster, name)

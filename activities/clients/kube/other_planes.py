@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import ClusterReader, Object
 from workflows.api.kinds import CONTROL_PLANE, Kind
 
 
 async def list_in_plane_namespaces(
-    management: Cluster,
+    management: ClusterReader,
     kind: Kind,
     own_namespace: str,
     *,

@@ -12,11 +12,11 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from activities.clients import slots, text_files
 from activities.clients.errors import OpenBaoError, UsersNotRevoked
-from workflows.api.openbao import ENGINE, TAKEN, OpenBaoAddress, creds_path
+from workflows.api.openbao import ENGINE, TAKEN, OpenBaoAddress, ReadOnlyScript, creds_path
 
 if TYPE_CHECKING:
     from activities.clients.openbao.connection import Body, OpenBaoConnection
@@ -30,6 +30,14 @@ _THREADS = 16
 Answer = TypeVar("Answer")
 
 
+class SessionReader(Protocol):
+    """The part of a `Session` that steps receive. It changes neither an order's role nor anything in MariaDB."""
+
+    async def read_role(self, name: str) -> Body | None: ...
+
+    async def query(self, name: str, script: ReadOnlyScript, seconds: float | None = None) -> bool: ...
+
+
 class OpenBao:
     """Opens sessions. `seconds` is the longest that OpenBao may take to answer."""
 
@@ -41,7 +49,7 @@ class OpenBao:
     @asynccontextmanager
     async def session(
         self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float | None = None
-    ) -> AsyncIterator[Session]:
+    ) -> AsyncIterator[SessionReader]:
         """Opens a logged-in session.
 
         pair     the data of a TLS Secret
@@ -150,6 +158,10 @@ class Session:
             raise
         await self.delete_role(name)
         return True
+
+    async def query(self, name: str, script: ReadOnlyScript, seconds: float | None = None) -> bool:
+        """Like `run`, for SQL that changes nothing. A read-only check may call it, because the role is temporary."""
+        return await self.run(name, script, seconds)
 
     async def _run(self, ask: Callable[[], Answer]) -> Answer:
         asking = _in_thread(self._pool, ask)

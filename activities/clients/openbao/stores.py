@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from activities.clients.errors import OpenBaoError
-from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.cluster import ClusterReader
 from workflows.api.kinds import SECRET_STORE, STORE_KINDS
 from workflows.api.openbao import OpenBaoAddress, VaultProvider
 
@@ -14,13 +14,15 @@ class UnsupportedProvider(OpenBaoError):
     """The plane's store has no `vault` provider, so OpenBao's address is unknown."""
 
 
-async def openbao_address_or_default(management: Cluster, ref: Mapping[str, str], namespace: str) -> OpenBaoAddress:
+async def openbao_address_or_default(
+    management: ClusterReader, ref: Mapping[str, str], namespace: str
+) -> OpenBaoAddress:
     """Returns OpenBao's address from the plane's store, or CobaltCore's default if the store is missing."""
     return await openbao_address_in_store(management, ref, namespace) or OpenBaoAddress()
 
 
 async def openbao_address_in_store(
-    management: Cluster, ref: Mapping[str, str], namespace: str
+    management: ClusterReader, ref: Mapping[str, str], namespace: str
 ) -> OpenBaoAddress | None:
     """Returns OpenBao's address from the plane's store, or None if the store is missing.
 

@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from activities.clients import slots
 from activities.clients.errors import CredentialRejected, OpenStackError
@@ -63,6 +63,12 @@ class AdminSession:
 
     admin: AdminCredential
     attempt: _Attempt
+
+
+class OpenStackLogin(Protocol):
+    """The part of `OpenStack` that steps receive."""
+
+    async def log_in(self, admin: AdminCredential, deadline: float) -> AdminSession: ...
 
 
 class OpenStack:

@@ -10,10 +10,9 @@ import logging
 from datetime import UTC, datetime
 
 from activities.clients.errors import OpenBaoError
-from activities.clients.openbao.sessions import Session
+from activities.clients.openbao.sessions import SessionReader
 from activities.kinds.mariadbdatabase.context import DatabaseContext, read_claim
 from activities.kinds.mariadbdatabase.revocation import is_sql_forbidden
-from activities.projection.guard import WriteGuard
 from workflows.api.kinds import LEASE
 from workflows.mariadbdatabase import credential, manifests, schema, users
 from workflows.mariadbdatabase.credential import ServerReport
@@ -28,7 +27,9 @@ _SECONDS_FOR_CHECKS = 12.0
 """A step with less time than this skips the checks if it has to request a credential, or it might never get to that."""
 
 
-async def check_user_and_schema(ctx: DatabaseContext, seen: Observed, session: Session, user: bytes) -> ServerReport:
+async def check_user_and_schema(
+    ctx: DatabaseContext, seen: Observed, session: SessionReader, user: bytes
+) -> ServerReport:
     """Checks the delivered user and the schema. A check that fails reports no fault."""
     if ctx.inputs.order.paused or not user:
         return ServerReport()
@@ -54,12 +55,12 @@ async def schema_lost_at(ctx: DatabaseContext) -> datetime | None:
     return claim.lost_at if claim else None
 
 
-async def record_loss_if_missing(ctx: DatabaseContext, guard: WriteGuard, session: Session) -> None:
+async def record_loss_if_missing(ctx: DatabaseContext, session: SessionReader) -> None:
     """Records the loss if the order has had its schema, and no schema has that name any more."""
     if not ctx.status.database_name:
         return
     try:
-        exists = await session.run(
+        exists = await session.query(
             ctx.checking_role_name, schema.check_exists_script(ctx.schema_name, ctx.plane.keystone_namespace)
         )
     except OpenBaoError as error:
@@ -67,24 +68,24 @@ async def record_loss_if_missing(ctx: DatabaseContext, guard: WriteGuard, sessio
             raise
         return
     if not exists:
-        await _record_loss(ctx, guard)
+        await _record_loss(ctx)
 
 
 def _is_short_of_time(ctx: DatabaseContext) -> bool:
-    return ctx.guard is not None and ctx.guard.left < _SECONDS_FOR_CHECKS
+    return ctx.seconds_left < _SECONDS_FOR_CHECKS
 
 
-async def _has_lost_access(ctx: DatabaseContext, seen: Observed, session: Session, user: bytes) -> bool:
+async def _has_lost_access(ctx: DatabaseContext, seen: Observed, session: SessionReader, user: bytes) -> bool:
     """True if the MariaDB reports that the delivered user has been dropped or locked, or has no grant."""
     # Skip the check until the status reports the current credential as delivered. Otherwise a wrong result could make
     # the order fetch new credentials in a loop.
     if ctx.inputs.order.status.get("credentialsRefreshedAt") != credential.refresh_time(ctx.order, seen):
         return False
     check_user = users.check_user_script(user, ctx.plane.keystone_namespace)
-    return not await session.run(ctx.checking_role_name, check_user, _CHECK_SECONDS)
+    return not await session.query(ctx.checking_role_name, check_user, _CHECK_SECONDS)
 
 
-async def _recreate_schema_if_dropped(ctx: DatabaseContext, session: Session) -> str:
+async def _recreate_schema_if_dropped(ctx: DatabaseContext, session: SessionReader) -> str:
     """Creates the schema again if it was dropped. Returns the order's key if the schema has another comment.
 
     mariadb-operator would create it again too, but hours later and without the key.
@@ -93,25 +94,23 @@ async def _recreate_schema_if_dropped(ctx: DatabaseContext, session: Session) ->
     if claim is None or claim.holder != ctx.inputs.ref.workflow_id or not claim.key:
         return ""
     marked = (ctx.schema_name, claim.key, ctx.plane.keystone_namespace)
-    if await session.run(ctx.checking_role_name, schema.check_owned_script(*marked), _CHECK_SECONDS):
+    if await session.query(ctx.checking_role_name, schema.check_owned_script(*marked), _CHECK_SECONDS):
         return ""
-    if not await session.run(ctx.checking_role_name, schema.check_not_foreign_script(*marked), _CHECK_SECONDS):
+    if not await session.query(ctx.checking_role_name, schema.check_not_foreign_script(*marked), _CHECK_SECONDS):
         return claim.key
-    if ctx.guard is None:
+    if ctx.read_only:
         ctx.note_skipped_write()
         return ""
-    await _record_loss(ctx, ctx.guard)
-    await ctx.guard.check()
-    if not await session.run(ctx.order.claiming_role_name, schema.create_script(*marked)):
+    await _record_loss(ctx)
+    if not await ctx.writer.run(session, ctx.order.claiming_role_name, schema.create_script(*marked)):
         return claim.key
     return ""
 
 
-async def _record_loss(ctx: DatabaseContext, guard: WriteGuard) -> None:
+async def _record_loss(ctx: DatabaseContext) -> None:
     """Call it before the schema is created again, because nothing shows the loss afterwards."""
     loss = f"{ctx.inputs.order.uid}/{rfc3339(datetime.now(UTC))}"
-    await guard.check()
     change = {"metadata": {"annotations": {manifests.SCHEMA_LOST: loss}}}
-    await ctx.management.patch(LEASE, ctx.plane.namespace, manifests.claim(ctx.order), change)
+    await ctx.writer.patch(LEASE, ctx.plane.namespace, manifests.claim(ctx.order), change)
     ctx.forget_reads()
     _log.warning("recreating a dropped schema without its data", extra={**ctx.log, "schema": ctx.schema_name})

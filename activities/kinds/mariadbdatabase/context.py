@@ -13,12 +13,11 @@ from functools import cached_property
 from typing import Self, TypeVar
 
 from activities.clients.errors import ClusterError, NotServed, OpenBaoError
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import ClusterReader, Object
 from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
-from activities.clients.openbao.sessions import Session
+from activities.clients.openbao.sessions import SessionReader
 from activities.clients.openbao.stores import UnsupportedProvider, openbao_address_in_store, openbao_address_or_default
 from activities.delivery.stores import store_fault
-from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
 from activities.step.errors import is_last_attempt
 from activities.step.journal import Journal
@@ -79,8 +78,7 @@ class DatabaseContext(StepContext):
         """Checks the write guard and runs the operation. With a journal, it does so only once across attempts."""
         if self.journal is not None:
             return await self.journal.once(name, operation)
-        assert self.guard is not None
-        await self.guard.check()
+        await self.writer.check()
         return await operation()
 
     async def discard_journal(self) -> None:
@@ -180,12 +178,12 @@ async def reissuing_untrusted_certificate(ctx: DatabaseContext) -> AsyncIterator
     try:
         yield
     except OpenBaoError as error:
-        if error.untrusted and ctx.guard is not None:
-            await _reissue_certificate(ctx, ctx.guard)
+        if error.untrusted and not ctx.read_only:
+            await _reissue_certificate(ctx)
         raise
 
 
-async def _reissue_certificate(ctx: DatabaseContext, guard: WriteGuard) -> None:
+async def _reissue_certificate(ctx: DatabaseContext) -> None:
     """Deletes the certificate's Secret so that cert-manager reissues it, unless it was issued recently."""
     namespace = ctx.inputs.order.plane_namespace
     secret = await ctx.management.get(SECRET, namespace, CLIENT)
@@ -195,12 +193,11 @@ async def _reissue_certificate(ctx: DatabaseContext, guard: WriteGuard) -> None:
         return
     if datetime.now(UTC) - datetime.fromisoformat(meta["creationTimestamp"]) < _YOUNGEST_REISSUED:
         return
-    await guard.check()
-    await ctx.management.delete(SECRET, namespace, CLIENT, meta["uid"], meta["resourceVersion"])
+    await ctx.writer.delete(SECRET, namespace, CLIENT, meta["uid"], meta["resourceVersion"])
     _log.warning("the client certificate for OpenBao was issued by a previous CA; reissuing it", extra=ctx.log)
 
 
-async def keystone_cluster(ctx: DatabaseContext) -> Cluster:
+async def keystone_cluster(ctx: DatabaseContext) -> ClusterReader:
     """Returns the cluster with the MariaDB. If the plane is gone, that is assumed to be the management cluster."""
     name = ctx.inputs.plane.keystone_cluster if ctx.inputs.plane else ""
     try:
@@ -260,13 +257,12 @@ def decode_secret_data(secret: Object | None) -> dict[str, bytes]:
 
 def open_session(
     ctx: DatabaseContext, bao: OpenBaoAddress, client: dict[str, bytes]
-) -> AbstractAsyncContextManager[Session]:
+) -> AbstractAsyncContextManager[SessionReader]:
     """Logs in to OpenBao. The session's requests end early enough for the step to report a timeout."""
     now = time.monotonic()
     if ctx.guard is not None and ctx.guard.extends_deadline:
         return ctx.openbao.session(bao, client, now + _LOCKOUT_SESSION_SECONDS, _LOCKOUT_REQUEST_SECONDS)
-    left = ctx.guard.left if ctx.guard is not None else STEP_DEADLINE.total_seconds()
-    until = now + max(left, 0) + _REQUEST_SECONDS - _MARGIN_SECONDS
+    until = now + max(ctx.seconds_left, 0) + _REQUEST_SECONDS - _MARGIN_SECONDS
     if not ctx.plane_is_gone:
         return ctx.openbao.session(bao, client, until)
     if is_last_attempt():

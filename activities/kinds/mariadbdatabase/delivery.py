@@ -13,7 +13,6 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
 from activities.kinds.mariadbdatabase.context import DatabaseContext, cluster_unavailable, decode_secret_data
-from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.child import Child
@@ -65,10 +64,10 @@ async def _deliver(ctx: DatabaseContext, content: SecretContent, values: dict[st
         decision = await projection.drive(lambda seen: delivery.decide_delivery(order, content, seen.of(secret)))
         live = projection.seen.of(secret)
 
-    if ctx.guard is None or former_user in ("", _username_fingerprint(live)):
+    if ctx.read_only or former_user in ("", _username_fingerprint(live)):
         return decision
     # The Secret now has a different database user, so wait for that user's fetch time, which the status reports.
-    refreshed_at = await _await_refresh_time(ctx, ctx.guard, content.refreshed_at)
+    refreshed_at = await _await_refresh_time(ctx, content.refreshed_at)
     details = {**ctx.log, "username": values["username"].decode(errors="replace"), "refreshTime": refreshed_at}
     _log.info("delivered a refreshed database credential", extra=details)
     return delivery.decide_delivery(order, replace(content, refreshed_at=refreshed_at), live)
@@ -116,14 +115,14 @@ async def _read_ca(ctx: DatabaseContext) -> bytes | None:
     return decode_secret_data(secret).get(delivery.CA, b"")
 
 
-async def _await_refresh_time(ctx: DatabaseContext, guard: WriteGuard, refresh_time: str) -> str:
+async def _await_refresh_time(ctx: DatabaseContext, refresh_time: str) -> str:
     """Waits briefly for a `refreshTime` that the order has not reported yet, and returns the latest one.
 
     External Secrets writes its Secret first, which triggers this step, and its own status a moment later.
     """
     name = manifests.credentials_name(ctx.inputs.ref)
     reported = ctx.inputs.order.status.get("credentialsRefreshedAt")
-    deadline = time.monotonic() + min(_STATUS_SECONDS, guard.left)
+    deadline = time.monotonic() + min(_STATUS_SECONDS, ctx.seconds_left)
     # Ignore a failed read, because the credential has already been delivered.
     with suppress(ClusterError):
         while refresh_time == reported and time.monotonic() < deadline:

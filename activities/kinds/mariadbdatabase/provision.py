@@ -14,9 +14,9 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from activities.clients.errors import ClusterError, OpenBaoError
-from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.cluster import ClusterReader
 from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
-from activities.clients.openbao.sessions import Session
+from activities.clients.openbao.sessions import SessionReader
 from activities.clients.openbao.stores import openbao_address_or_default
 from activities.kinds.mariadbdatabase import checks
 from activities.kinds.mariadbdatabase.context import (
@@ -76,7 +76,7 @@ class _OpenBaoInputs:
 async def provision_database(shared: StepContext) -> Decision:
     """Creates schema, OpenBao role and credential, up to the Secret that External Secrets writes."""
     ctx = DatabaseContext.of(shared)
-    if ctx.guard is not None and ctx.status.secret_name:
+    if not ctx.read_only and ctx.status.secret_name:
         await _deliver_refreshed_credential(ctx)
         # Discard the cached reads, which may be outdated if the delivery has waited for External Secrets.
         ctx.forget_reads()
@@ -110,12 +110,12 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
         return prerequisites
 
     must_revoke = credential.must_revoke(order, projection.seen) and not ctx.inputs.order.paused
-    if must_revoke and (ctx.guard is None or is_reported_true(ctx.inputs.order.status, reasons.DATABASE_READY)):
+    if must_revoke and (ctx.read_only or is_reported_true(ctx.inputs.order.status, reasons.DATABASE_READY)):
         # Return before revoking anything, so that the status announces the revocation before the password stops
         # working. The status is written only after the step.
         ctx.note_skipped_write()
         return credential.revocation_due()
-    if ctx.guard is None and not ctx.inputs.order.was_ready:
+    if ctx.read_only and not ctx.inputs.order.was_ready:
         # When a waiting order is polled, trust the role name in its status, to avoid logging in to
         # OpenBao at every poll.
         if ctx.status.role_name != order.role_name:
@@ -124,7 +124,7 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
 
     if must_revoke:
         ctx = await ctx.resuming(f"revocation up to {order.revokes}")
-    elif ctx.guard is not None and order.new and (await ReplicatedServers.read(ctx)).are_several:
+    elif not ctx.read_only and order.new and (await ReplicatedServers.read(ctx)).are_several:
         ctx = await ctx.resuming("creation")
     async with _session(ctx, inputs.client) as session:
         stored_role = await session.read_role(order.role_name)
@@ -146,7 +146,7 @@ async def _fetch_credential(ctx: DatabaseContext, projection: Projection, report
     """Creates the Database and the children that fetch the credential, and passes on a request for a new one."""
     order = ctx.order
     is_requested = bool(credential.new_requests(order, projection.seen))
-    if is_requested and ctx.guard is not None:
+    if is_requested and not ctx.read_only:
         await asyncio.sleep(_TIME_RESOLUTION)
     if report.dropped_user or is_requested:
         projection.follow_secret(ctx.plane.namespace, manifests.credentials_name(order.ref))
@@ -157,7 +157,7 @@ async def _fetch_credential(ctx: DatabaseContext, projection: Projection, report
 # -- reads -------------------------------------------------------------------------------------------------------------
 
 
-async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: Cluster) -> None:
+async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: ClusterReader) -> None:
     """Reads the MariaDB and the order's Database.
 
     If that Database is yet to be created, it also reads the schema's claim, and all other Databases that name it.
@@ -172,7 +172,7 @@ async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: C
     projection.take(MARIADB, server)
     for raw in own["items"]:
         projection.take(DATABASE, raw)
-    if own["items"] or ctx.guard is None:
+    if own["items"] or ctx.read_only:
         return
 
     # Only Databases created by this operator have the schema label, so also list the unlabeled ones
@@ -218,7 +218,7 @@ async def _read_plane_namespace(ctx: DatabaseContext, projection: Projection) ->
 
 
 @asynccontextmanager
-async def _session(ctx: DatabaseContext, client: dict[str, bytes]) -> AsyncIterator[Session]:
+async def _session(ctx: DatabaseContext, client: dict[str, bytes]) -> AsyncIterator[SessionReader]:
     if not is_issued(client):
         # Read the client certificate again, because cert-manager has issued it while this step was waiting.
         client = decode_secret_data(await ctx.management.get(SECRET, ctx.plane.namespace, CLIENT))
@@ -230,7 +230,9 @@ async def _session(ctx: DatabaseContext, client: dict[str, bytes]) -> AsyncItera
         yield session
 
 
-async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, *, has_role: bool) -> Decision | None:
+async def _claim_schema(
+    ctx: DatabaseContext, seen: Observed, session: SessionReader, *, has_role: bool
+) -> Decision | None:
     """Creates the schema with the order's key as its comment. Returns a refusal if a foreign schema has the name.
 
     This comes before the Database is created, because mariadb-operator would adopt any schema.
@@ -241,7 +243,7 @@ async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, 
     # status or from OpenBao, as after a restore, check the claim again, because another order may own the schema by
     # now.
     was_served = has_database and not order.new
-    if ctx.guard is None or (was_served and has_role):
+    if ctx.read_only or (was_served and has_role):
         return None
 
     claim = await read_claim(ctx, manifests.claim(order))
@@ -251,7 +253,7 @@ async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, 
         return None
     if claim is not None and not has_database:
         # mariadb-operator drops the schema when a Database with the policy Delete is deleted manually.
-        await checks.record_loss_if_missing(ctx, ctx.guard, session)
+        await checks.record_loss_if_missing(ctx, session)
     if claim is not None:
         key = claim.key
     elif order.new and not has_database:
@@ -267,21 +269,20 @@ async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, 
     if order.new:
         servers = await ReplicatedServers.read(ctx)
         await servers.close_leftovers(session, order.schema_name, namespace)
-    await ctx.guard.check()
     create = schema.create_script(order.schema_name, key, namespace, is_new=order.new)
     check_not_foreign = schema.check_not_foreign_script(order.schema_name, key, namespace)
     try:
-        is_ours = await session.run(order.claiming_role_name, create)
-        if order.new and not is_ours and await session.run(order.claiming_role_name, check_not_foreign):
+        is_ours = await ctx.writer.run(session, order.claiming_role_name, create)
+        if order.new and not is_ours and await session.query(order.claiming_role_name, check_not_foreign):
             # The schema does not exist, but database users still have grants on its name. They may be this order's
             # users from before a restore, so revoke those and try again.
-            await session.revoke(order.role_name)
-            is_ours = await session.run(order.claiming_role_name, create)
+            await ctx.writer.revoke(session, order.role_name)
+            is_ours = await ctx.writer.run(session, order.claiming_role_name, create)
             if not is_ours:
                 return provision.reject_leftover_users(order)
         if has_database and not is_ours:
             # mariadb-operator may have created the schema for the restored Database, without the key.
-            is_ours = await session.run(
+            is_ours = await session.query(
                 order.claiming_role_name, schema.check_recreated_script(order.schema_name, namespace)
             )
     except OpenBaoError as error:
@@ -295,7 +296,7 @@ async def _claim_schema(ctx: DatabaseContext, seen: Observed, session: Session, 
     return None
 
 
-async def _write_role(ctx: DatabaseContext, session: Session, stored: Role | None) -> Decision | None:
+async def _write_role(ctx: DatabaseContext, session: SessionReader, stored: Role | None) -> Decision | None:
     """Writes the order's role to OpenBao if `stored` differs, and reads it back. Returns None once it is right.
 
     A read-only check cannot write, and returns a decision that has the order reconciled instead.
@@ -303,12 +304,13 @@ async def _write_role(ctx: DatabaseContext, session: Session, stored: Role | Non
     order = ctx.order
     if stored is not None and users.same_role(stored, order.role):
         return None
-    if ctx.guard is None:
+    if ctx.read_only:
         return _report_unwritten_role(ctx)
-    await ctx.guard.check()
+    # Check the write guard first, because its errors must not report a role that was never written.
+    await ctx.writer.check()
     # Report the role name even after an error, because the write may have succeeded although its response was lost.
     with with_status(roleName=order.role_name):
-        await session.write_role(order.role_name, order.role)
+        await ctx.writer.write_role(session, order.role_name, order.role)
         written = await session.read_role(order.role_name)
         if written is None or not users.same_role(written, order.role):
             text = f"OpenBao database role {order.role_name} differs from what was just written"
@@ -323,7 +325,7 @@ def _report_unwritten_role(ctx: DatabaseContext) -> Decision:
     return provision.wait_for_openbao_role(ctx.order)
 
 
-async def _revoke_all(ctx: DatabaseContext, session: Session) -> str:
+async def _revoke_all(ctx: DatabaseContext, session: SessionReader) -> str:
     """Ends every login of the order, and closes their connections. Raises `OpenBaoError` if a user can still log in.
 
     Call it before the next credential is fetched, because it would revoke that one too. Returns a remark if
@@ -346,7 +348,7 @@ async def _revoke_all(ctx: DatabaseContext, session: Session) -> str:
 
 def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Observed) -> None:
     """Logs the schema's owner for the platform team. The condition must not name it, because it is another tenant."""
-    if ctx.guard is not None and decision.verdict.reason == reasons.COLLISION:
+    if not ctx.read_only and decision.verdict.reason == reasons.COLLISION:
         owner = provision.other_schema_owner(ctx.order, seen) or "the server"
         details = {**ctx.log, "takenBy": owner, "schema": ctx.order.schema_name}
         _log.info("the database an order names is taken on the shared MariaDB", extra=details)

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from functools import partial
 
 from activities.clients.errors import OpenBaoError
-from activities.clients.kube.cluster import Cluster
-from activities.clients.openbao.sessions import Session
+from activities.clients.kube.cluster import ClusterReader
+from activities.clients.openbao.sessions import SessionReader
 from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
     open_session,
@@ -19,7 +19,6 @@ from activities.kinds.mariadbdatabase.context import (
 from activities.kinds.mariadbdatabase.revocation import is_sql_forbidden
 from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection import claims
-from activities.projection.guard import WriteGuard
 from workflows.api.kinds import MARIADB
 from workflows.api.openbao import OpenBaoAddress
 from workflows.delivery.database_engine import Role
@@ -42,7 +41,7 @@ class SchemaRemoval:
     is_unclaimed                 the order has a Database and no claim, as after a takeover from CobaltCore
     """
 
-    cluster: Cluster
+    cluster: ClusterReader
     namespace: str
     mariadb: str
     claim_name: str
@@ -53,7 +52,7 @@ class SchemaRemoval:
     is_unclaimed: bool = False
 
 
-async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Observed) -> SchemaRemoval | None:
+async def find_schema(ctx: DatabaseContext, cluster: ClusterReader, seen: Observed) -> SchemaRemoval | None:
     """Locates the order's schema, and decides whether to drop it. None if ControlPlane and Database are both gone."""
     order = ctx.inputs.order
     if ctx.inputs.plane is not None:
@@ -103,13 +102,13 @@ async def drop_schema(ctx: DatabaseContext, bao: OpenBaoAddress | None, leaving:
         return await _drop(ctx, session, leaving)
 
 
-async def _drop(ctx: DatabaseContext, session: Session, leaving: SchemaRemoval) -> SchemaDisposition:
+async def _drop(ctx: DatabaseContext, session: SessionReader, leaving: SchemaRemoval) -> SchemaDisposition:
     name = ctx.schema_name
     role_name = manifests.claiming_role_name(ctx.inputs.ref, ctx.inputs.order.plane_namespace)
     with_data = leaving.fate is SchemaDisposition.DROP
 
     async def run(operation: str, role: Role) -> bool:
-        return await ctx.once(operation, partial(session.run, role_name, role))
+        return await ctx.once(operation, partial(ctx.writer.run, session, role_name, role))
 
     try:
         dropped = await run("drop", schema.drop_script(name, leaving.key, leaving.namespace, with_data=with_data))
@@ -141,7 +140,7 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: SchemaRemoval) 
     return SchemaDisposition.RELEASED
 
 
-async def clean_up_dropped_schema(ctx: DatabaseContext, session: Session, leaving: SchemaRemoval) -> None:
+async def clean_up_dropped_schema(ctx: DatabaseContext, session: SessionReader, leaving: SchemaRemoval) -> None:
     """Drops the locked users of a schema that is gone, and stops an event that has started just before the drop.
 
     A rejected statement does not block the deletion, because the same cleanup runs before the next schema of this name
@@ -150,64 +149,58 @@ async def clean_up_dropped_schema(ctx: DatabaseContext, session: Session, leavin
     await leaving.servers.close_leftovers(session, ctx.schema_name, leaving.namespace)
     try:
         cleanup = schema.cleanup_script(ctx.schema_name, leaving.namespace)
-        await ctx.once("free the name", partial(session.run, ctx.checking_role_name, cleanup))
+        await ctx.once("free the name", partial(ctx.writer.run, session, ctx.checking_role_name, cleanup))
     except OpenBaoError as error:
         if not is_sql_forbidden(error):
             raise
 
 
-async def claim_schema_of_database(ctx: DatabaseContext, guard: WriteGuard, leaving: SchemaRemoval) -> None:
+async def claim_schema_of_database(ctx: DatabaseContext, leaving: SchemaRemoval) -> None:
     """Claims the schema of an order that was taken over from CobaltCore, while its Database still proves ownership.
 
     Such a schema has no key, so its claim has none either.
     """
     if not leaving.is_unclaimed:
         return
-    await guard.check()
     namespace = ctx.inputs.order.plane_namespace
-    await claims.claim(ctx.management, namespace, leaving.claim_name, ctx.inputs.ref.workflow_id, ctx.marks.labels)
+    await claims.claim(ctx.writer, namespace, leaving.claim_name, ctx.inputs.ref.workflow_id, ctx.marks.labels)
 
 
-async def release_or_retain_claims(
-    ctx: DatabaseContext, guard: WriteGuard, claim_name: str, fate: SchemaDisposition
-) -> None:
+async def release_or_retain_claims(ctx: DatabaseContext, claim_name: str, fate: SchemaDisposition) -> None:
     """Deletes the order's claims. If `fate` is `KEPT`, the schema's claim stays, so a re-created order gets it back.
 
     Claims are deleted by the order's labels, so those labels are first removed from the claim that stays.
     """
-    await guard.check()
     namespace = ctx.inputs.order.plane_namespace
     order_id = ctx.inputs.ref.workflow_id
     labels = ctx.marks.labels
     if fate is SchemaDisposition.KEPT:
         # Give a missing claim a key, because without one the next order of this name would accept any schema.
         keyed = {**labels, manifests.SCHEMA_KEY: ctx.inputs.order.uid}
-        if await claims.claim(ctx.management, namespace, claim_name, order_id, keyed) == order_id:
-            await claims.relabel(ctx.management, namespace, claim_name, dict.fromkeys(labels))
+        if await claims.claim(ctx.writer, namespace, claim_name, order_id, keyed) == order_id:
+            await claims.relabel(ctx.writer, namespace, claim_name, dict.fromkeys(labels))
     elif await claims.holder_of(ctx.management, namespace, claim_name) == order_id:
         # Restore the labels, so that the claim is deleted below. It has none if an earlier order of
         # this name retained the schema.
-        await claims.relabel(ctx.management, namespace, claim_name, labels)
-    await release_schema_claims(ctx, guard)
+        await claims.relabel(ctx.writer, namespace, claim_name, labels)
+    await release_schema_claims(ctx)
 
 
-async def release_schema_claims(ctx: DatabaseContext, guard: WriteGuard) -> None:
+async def release_schema_claims(ctx: DatabaseContext) -> None:
     """Deletes the claims that have the order's labels, except for the Leases that the teardown still needs."""
     ref = ctx.inputs.ref
     keep = (manifests.unrevoked_name(ref), manifests.journal_name(ref), prefix_claim_name(ctx.marks.prefix))
-    await guard.check()
-    await claims.drop(ctx.management, ctx.inputs.order.plane_namespace, ctx.marks.labels, keep=keep)
+    await claims.drop(ctx.writer, ctx.inputs.order.plane_namespace, ctx.marks.labels, keep=keep)
 
 
-async def add_key(ctx: DatabaseContext, guard: WriteGuard, claim_name: str) -> None:
+async def add_key(ctx: DatabaseContext, claim_name: str) -> None:
     """Adds a schema key to a claim that remains after its schema was dropped.
 
     Without a key, the next order of this name would treat any schema of that name as its own.
     """
     order = ctx.inputs.order
     if await claims.holder_of(ctx.management, order.plane_namespace, claim_name) == ctx.inputs.ref.workflow_id:
-        await guard.check()
-        await claims.relabel(ctx.management, order.plane_namespace, claim_name, {manifests.SCHEMA_KEY: order.uid})
+        await claims.relabel(ctx.writer, order.plane_namespace, claim_name, {manifests.SCHEMA_KEY: order.uid})
 
 
 def _log_fields(ctx: DatabaseContext) -> dict[str, str]:

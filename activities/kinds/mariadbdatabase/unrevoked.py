@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from activities.kinds.mariadbdatabase.context import DatabaseContext
-from activities.projection.guard import WriteGuard
 from workflows.api.kinds import LEASE
 from workflows.mariadbdatabase import manifests
 from workflows.reconcile.times import parse_rfc3339, rfc3339
@@ -37,38 +36,33 @@ async def read(ctx: DatabaseContext) -> UnrevokedUsersRecord | None:
     return UnrevokedUsersRecord(lease["metadata"]["uid"], annotations.get(_SCHEMA, ""), since)
 
 
-async def start_wait(ctx: DatabaseContext, guard: WriteGuard, record: UnrevokedUsersRecord | None) -> datetime:
+async def start_wait(ctx: DatabaseContext, record: UnrevokedUsersRecord | None) -> datetime:
     """Records that the client certificate is missing, and returns since when."""
     if record is not None and record.missing_since is not None:
         return record.missing_since
     now = datetime.now(UTC)
     namespace, name = _lease_location(ctx)
     annotations = {_SCHEMA: ctx.schema_name, _MISSING_SINCE: rfc3339(now)}
-    await guard.check()
     if record is None:
         meta = {"name": name, "namespace": namespace, "labels": dict(ctx.marks.labels), "annotations": annotations}
-        await ctx.management.create(LEASE, {"metadata": meta, "spec": {"holderIdentity": ctx.inputs.ref.workflow_id}})
+        await ctx.writer.create(LEASE, {"metadata": meta, "spec": {"holderIdentity": ctx.inputs.ref.workflow_id}})
     else:
         await _annotate(ctx, record, annotations)
     return now
 
 
-async def end_wait(ctx: DatabaseContext, guard: WriteGuard, record: UnrevokedUsersRecord) -> None:
+async def end_wait(ctx: DatabaseContext, record: UnrevokedUsersRecord) -> None:
     """Records that the client certificate is back, so that its next absence gets the whole wait again."""
     if record.missing_since is not None:
-        await guard.check()
         await _annotate(ctx, record, {_MISSING_SINCE: ""})
 
 
-async def delete(ctx: DatabaseContext, guard: WriteGuard, record: UnrevokedUsersRecord) -> None:
-    await guard.check()
-    await ctx.management.delete(LEASE, *_lease_location(ctx), record.uid)
+async def delete(ctx: DatabaseContext, record: UnrevokedUsersRecord) -> None:
+    await ctx.writer.delete(LEASE, *_lease_location(ctx), record.uid)
 
 
 async def _annotate(ctx: DatabaseContext, record: UnrevokedUsersRecord, annotations: dict[str, str]) -> None:
-    await ctx.management.patch(
-        LEASE, *_lease_location(ctx), {"metadata": {"uid": record.uid, "annotations": annotations}}
-    )
+    await ctx.writer.patch(LEASE, *_lease_location(ctx), {"metadata": {"uid": record.uid, "annotations": annotations}})
 
 
 def _lease_location(ctx: DatabaseContext) -> tuple[str, str]:

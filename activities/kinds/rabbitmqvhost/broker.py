@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from activities.clients import rabbitmq
 from activities.clients.errors import NotServed
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import ClusterReader, Object
 from activities.clients.kube.other_planes import list_in_plane_namespaces
 from activities.delivery.backup import read_value, text_of
 from activities.kinds.rabbitmqvhost.certificate import Certificate, certificate_in
@@ -175,7 +175,7 @@ def _classify_rejection(refusal: rabbitmq.BrokerLoginRejected) -> LoginState:
 
 
 async def _vhost_and_users(
-    management: Cluster, api: rabbitmq.ManagementClient, topology: Topology, seen: Observed
+    management: ClusterReader, api: rabbitmq.ManagementClient, topology: Topology, seen: Observed
 ) -> BrokerReport:
     vhost, permissions = await run_concurrently(
         api.get("vhosts", topology.vhost_name, columns="tags,metadata,protected_from_deletion"),
@@ -219,7 +219,7 @@ async def _vhost_and_users(
 
 
 async def _is_another_orders_vhost(
-    management: Cluster, topology: Topology, tags: frozenset[str], seen: Observed
+    management: ClusterReader, topology: Topology, tags: frozenset[str], seen: Observed
 ) -> bool:
     """True if the owner tag names another order. Without that tag, the Vhost objects of this name decide."""
     if owners := owner_tags(tags):
@@ -262,7 +262,7 @@ async def _with_foreign_users(
     return answers
 
 
-async def find(management: Cluster, namespace: str, name: str) -> Broker:
+async def find(management: ClusterReader, namespace: str, name: str) -> Broker:
     """Reads the RabbitmqCluster with this name in the ControlPlane's namespace, and its Secrets.
 
     Raises `BrokerLookupError`.
@@ -307,7 +307,7 @@ async def find(management: Cluster, namespace: str, name: str) -> Broker:
     return Broker(bus, certificate, login)
 
 
-async def _read_cluster(management: Cluster, namespace: str, name: str) -> Object | None:
+async def _read_cluster(management: ClusterReader, namespace: str, name: str) -> Object | None:
     if not name:
         return None
     try:

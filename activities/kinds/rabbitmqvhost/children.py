@@ -68,7 +68,7 @@ async def converge(
         # Run one more round if the previous round requested a repair that the broker does not show yet.
         awaits_repair = changed and answers.needs_repair
         changed = projection.seen.children != before
-        if ctx.guard is None or ctx.guard.left < rabbitmq.SECONDS:
+        if ctx.read_only or ctx.seconds_left < rabbitmq.SECONDS:
             return decision
         if not changed and not awaits_repair:
             return decision

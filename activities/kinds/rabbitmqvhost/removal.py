@@ -66,7 +66,7 @@ async def remove_vhost(ctx: StepContext) -> RemovalDecision:
         return removing
 
     removing = await _remove(ctx, decide)
-    if drop and stays and not removing.held and ctx.guard is not None:
+    if drop and stays and not removing.held and not ctx.read_only:
         text = (
             "vhost %r and its messages were kept in the broker, because there is no evidence that this order used it."
             " If it is not needed, run: rabbitmqctl delete_vhost %s"
@@ -142,7 +142,7 @@ async def _remove_unchecked(
     ctx: StepContext, projection: Projection, topology: Topology, decide: _Decide
 ) -> RemovalDecision:
     names = _child_names(projection.seen)
-    if names and ctx.guard is not None:
+    if names and not ctx.read_only:
         text = "the ControlPlane or its broker no longer exists, so removal from the broker is not verified for: %s"
         _log.warning(text, ", ".join(names), extra=ctx.log)
     return await projection.drive(partial(decide, topology, None))
@@ -154,7 +154,7 @@ def _has_wait_expired(ctx: StepContext) -> bool:
 
 
 def _log_unchecked(ctx: StepContext, topology: Topology, cause: str) -> None:
-    if ctx.guard is not None:
+    if not ctx.read_only:
         _log.warning("vhost %r and its users may be left in the broker. %s", topology.vhost_name, cause, extra=ctx.log)
 
 

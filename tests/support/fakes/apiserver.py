@@ -21,6 +21,7 @@ from typing import Any, cast
 from activities.clients.errors import ClusterError, Conflict, NotServed
 from activities.clients.kube.cluster import Cluster, Object, selector
 from activities.clients.kube.transport import Transport
+from tests.support import read_only
 from workflows.api.kinds import KORC_REGION, Kind
 
 Place = tuple[str, str, str]
@@ -79,6 +80,8 @@ class FakeApiServer(Cluster):
         if kind in self.lacks:
             raise NotServed(f"{method} {kind.plural}", 404, "NotServed", "the kind is not served")
         query, body = query or {}, body or {}
+        if method != "GET" and "dryRun" not in query:
+            read_only.note_write(f"{method} {kind.kind} {name or ''}")
         manager = query.get("fieldManager", "somebody")
         if name is None and method in ("GET", "DELETE"):
             found = self._select(kind, namespace, query)

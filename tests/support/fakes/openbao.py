@@ -15,7 +15,7 @@ from typing import Any, cast
 from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.connection import Body, OpenBaoConnection
 from activities.clients.openbao.sessions import OpenBao, Session
-from tests.support import clock
+from tests.support import clock, read_only
 from tests.support.fakes.mariadb import Away, FakeMariaDB, SqlError, order_of
 from workflows.api.openbao import OpenBaoAddress
 
@@ -71,6 +71,8 @@ class FakeOpenBao(OpenBao):
                 self.calls.append("close")
 
     def record(self, operation: str) -> None:
+        if operation in ("write", "revoke", "delete", "kill", "run"):
+            read_only.note_write(f"{operation} in OpenBao")
         self.calls.append(operation)
         if operation in self.refuse:
             raise self.refuse[operation]
@@ -173,6 +175,8 @@ class _Recorded:
         else:
             self.openbao.record("check" if name.endswith("-check") else "run")
         return result
+
+    query = run
 
 
 class _Wire(OpenBaoConnection):

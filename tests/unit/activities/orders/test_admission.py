@@ -25,6 +25,7 @@ from activities.orders.parsing import with_lifted_pause, with_rotation
 from activities.orders.planes import plane_of_tenant
 from activities.projection import claims
 from activities.projection.errors import StepObsolete
+from activities.projection.writer import Writer
 from activities.step.blockers import check_deletion_blockers
 from tests.support import clock
 from tests.support.decisions.objects import ID, ORDER, PLANE, inputs
@@ -74,7 +75,8 @@ async def assign(clusters: Clusters, ref: OrderRef) -> None:
 
 
 async def takes_over(clusters: Clusters, holder: OrderRef, uid: str = "uid-1", *, ref: OrderRef = NEW) -> bool:
-    await claims.claim(clusters.management, "openstack", CLAIM, holder.workflow_id, ownership_labels(holder))
+    writer = Writer(clusters.management, AsyncMock())
+    await claims.claim(writer, "openstack", CLAIM, holder.workflow_id, ownership_labels(holder))
     read = inputs(status=STATUS).order.model_copy(update={"uid": uid})
     located = await ClusterNames(clusters, REGISTRY).locate_children(ref, read, PLANE, transfer_claim=True)
     is_taken = await claims.holder_of(clusters.management, "openstack", CLAIM) == ref.workflow_id

@@ -29,7 +29,6 @@ from activities.kinds.keystoneservice.context import ACCOUNT, BlockReadResult, S
 from activities.kinds.keystoneuser import deliver_password, provision_user
 from activities.kinds.rabbitmqvhost.steps import request_vhost_user
 from activities.projection import claims
-from activities.projection.errors import StepObsolete
 from activities.step import blockers, references, removal
 from activities.step.context import StepContext
 from activities.step.options import StepOptions
@@ -550,10 +549,9 @@ async def test_missing_crd_blocks_a_deletion_only_while_the_plane_exists() -> No
 
 @clock.virtual
 async def test_obsolete_step_keeps_the_record_of_a_refused_login(monkeypatch: pytest.MonkeyPatch) -> None:
-    ctx, drop = context(), AsyncMock()
+    ctx = context()
+    await claims.claim(ctx.writer, "openstack", "refused", ORDER.workflow_id, ctx.marks.labels)
     monkeypatch.setattr(controlplane.probe, "is_credential_rejected", lambda *_: False)
-    monkeypatch.setattr(claims, "drop", drop)
-    ctx.guard.check.side_effect = StepObsolete("obsolete")
-    with pytest.raises(StepObsolete):
-        await controlplane._clear_rejection_record(ctx, Mock(), AsyncMock(seen=Mock()))
-    drop.assert_not_awaited()
+    await writes_only_under_guard(
+        ctx, lambda ctx: controlplane._clear_rejection_record(ctx, Mock(), AsyncMock(seen=Mock()))
+    )

@@ -7,7 +7,7 @@ import copy
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.projection.writes import Writer
+from activities.projection.writes import DecisionWriter
 from tests.support import clock
 from tests.support.fakes.keystone import REGION, SOMEBODY
 from tests.support.fakes.rules import MAIN
@@ -40,13 +40,13 @@ both_kinds = pytest.mark.parametrize("kind", [Entry, Service])
 
 def kill_after_each_write(monkeypatch):
     """From now on, every step ends after its first write."""
-    perform = Writer.perform
+    perform = DecisionWriter.perform
 
     async def first_only(self, writes):
         await perform(self, writes[:1])
         raise ApplicationError("killed", non_retryable=True)
 
-    monkeypatch.setattr(Writer, "perform", first_only)
+    monkeypatch.setattr(DecisionWriter, "perform", first_only)
 
 
 @pytest.mark.row("CE18")

@@ -25,7 +25,7 @@ from tests.support.decisions.objects import seen
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.steps.admission import Registered
 from tests.support.steps.contexts import context, put
-from tests.support.steps.databases import database_context
+from tests.support.steps.databases import database_context, session_with
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.first_order import lose, provisioned
 from tests.support.stories.tenants import reported
@@ -105,7 +105,7 @@ async def test_last_attempt_without_the_plane_leaves_time_to_delete_the_children
     async def check() -> None:
         ctx = await common.removal_context(context(MARIADB_DATABASE, over=None))
         await ctx.journal.record(common.REVOKE, is_revoked)
-        assert common.must_skip_openbao(ctx, SimpleNamespace(left=0)) is hurries
+        assert common.must_skip_openbao(replace(ctx, guard=SimpleNamespace(left=0))) is hurries
 
     await run_attempt(attempt, check)
 
@@ -157,7 +157,7 @@ async def test_schema_that_was_lost_with_its_database_is_recreated_with_the_key(
 async def test_foreign_schema_is_reported_if_it_appears_before_or_during_the_repair(was_dropped: bool) -> None:
     ctx = database_context()
     await claims.claim(ctx.management, "openstack", claim(ctx.order), ctx.inputs.ref.workflow_id, {SCHEMA_KEY: "key"})
-    session = SimpleNamespace(run=mock.AsyncMock(side_effect=[False, was_dropped, False]))
+    session = session_with(mock.AsyncMock(side_effect=[False, was_dropped, False]))
     assert (await checks.check_user_and_schema(ctx, seen(), session, b"ann")).lost_key == "key"
     assert bool((await read_claim(ctx, claim(ctx.order))).lost_at) is was_dropped
 
@@ -165,9 +165,9 @@ async def test_foreign_schema_is_reported_if_it_appears_before_or_during_the_rep
 @clock.virtual
 async def test_outage_of_openbao_does_not_hide_the_loss_of_a_schema() -> None:
     ctx = database_context(status={"databaseName": "shop"})
-    session = SimpleNamespace(run=mock.AsyncMock(side_effect=OpenBaoError("sealed", 503)))
+    session = session_with(mock.AsyncMock(side_effect=OpenBaoError("sealed", 503)))
     with pytest.raises(OpenBaoError):
-        await checks.record_loss_if_missing(ctx, ctx.guard, session)
+        await checks.record_loss_if_missing(ctx, session)
 
 
 @clock.virtual
@@ -208,7 +208,7 @@ async def test_loss_of_the_schema_is_recorded_although_the_role_is_lost_too() ->
 
 @clock.virtual
 async def test_schema_that_was_kept_without_openbao_is_dropped_once_openbao_is_back() -> None:
-    session = SimpleNamespace(run=mock.AsyncMock(return_value=True))
+    session = session_with(mock.AsyncMock(return_value=True))
     openbao = SimpleNamespace(session=lambda *_: nullcontext(session))
     ctx = await common.removal_context(replace(database_context(), openbao=openbao))
     await put(ctx, mariadb(ctx.order))

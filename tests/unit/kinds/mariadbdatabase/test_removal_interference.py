@@ -19,7 +19,7 @@ from activities.projection.errors import StepObsolete
 from tests.support import clock
 from tests.support.decisions.objects import live, seen
 from tests.support.steps.contexts import has_written, put, writes_only_under_guard
-from tests.support.steps.databases import database_context
+from tests.support.steps.databases import database_context, session_with
 from workflows.api.kinds import MARIADB, SECRET, VAULT_DYNAMIC_SECRET
 from workflows.children.removal import RemovalDecision
 from workflows.mariadbdatabase import manifests
@@ -31,7 +31,7 @@ from workflows.reconcile.observed import reference
 async def test_secret_that_has_lost_its_owner_is_deleted_only_under_the_guard() -> None:
     ctx = database_context()
     await put(ctx, reference(SECRET, "openstack", manifests.credentials_name(ctx.inputs.ref)), labels=ctx.marks.labels)
-    await writes_only_under_guard(ctx, lambda ctx: children._delete_unowned_secret(ctx, ctx.guard))
+    await writes_only_under_guard(ctx, children._delete_unowned_secret)
 
 
 @clock.virtual
@@ -41,7 +41,7 @@ async def test_secret_with_an_owner_is_left_to_the_garbage_collector() -> None:
     owners = [{"apiVersion": "v1", "kind": "Secret", "name": "owner", "uid": owner["metadata"]["uid"]}]
     secret = reference(SECRET, "openstack", manifests.credentials_name(ctx.inputs.ref))
     await put(ctx, secret, labels=ctx.marks.labels, ownerReferences=owners)
-    assert not await has_written(ctx, children._delete_unowned_secret(ctx, ctx.guard))
+    assert not await has_written(ctx, children._delete_unowned_secret(ctx))
 
 
 @clock.virtual
@@ -50,7 +50,7 @@ async def test_step_that_becomes_obsolete_after_it_records_a_loss_creates_no_sch
     labels = {manifests.SCHEMA_KEY: "key"}
     await claims.claim(ctx.management, "openstack", manifests.claim(ctx.order), ctx.inputs.ref.workflow_id, labels)
     ctx.guard.check.side_effect = [None, StepObsolete("obsolete")]
-    session = SimpleNamespace(run=AsyncMock(side_effect=[False, True, True]))
+    session = session_with(AsyncMock(side_effect=[False, True, True]))
     with pytest.raises(StepObsolete):
         await checks.check_user_and_schema(ctx, seen(), session, b"ann")
     assert session.run.await_count == 2
@@ -110,12 +110,12 @@ async def test_name_of_a_schema_without_a_key_stays_claimed_while_access_may_be_
     ctx = database_context()
     leaving = replace(await schema.find_schema(ctx, ctx.management, seen()), fate=fate)
     if "users left" in state:
-        await unrevoked.start_wait(ctx, ctx.guard, None)
+        await unrevoked.start_wait(ctx, None)
     if "no plane" in state:
         ctx = without_plane(ctx)
     removing = RemovalDecision(left=("Database",) if "Database left" in state else ())
     projection = SimpleNamespace(drive=AsyncMock(return_value=removing))
-    await data._remove_schema(ctx, ctx.guard, None, leaving, projection, is_confirmed="unconfirmed" not in state)
+    await data._remove_schema(ctx, None, leaving, projection, is_confirmed="unconfirmed" not in state)
     assert [call.args[-1] for call in settle.await_args_list] == settled
     assert (free.called, add_key.called) == (frees_name, adds_key)
 
@@ -177,7 +177,7 @@ async def test_connections_to_another_orders_schema_are_not_awaited(monkeypatch:
     stub(monkeypatch, replicas, "locate_openbao")
     stub(monkeypatch, replicas, "own_users", SimpleNamespace(schema=name))
     leaving = SimpleNamespace(servers=SimpleNamespace(are_several=True), namespace="openstack")
-    assert (await replicas._close_connections(ctx, ctx.guard, leaving))["is_complete"] is (not name)
+    assert (await replicas._close_connections(ctx, leaving))["is_complete"] is (not name)
 
 
 @pytest.mark.parametrize("is_revoked", [False, True])
@@ -187,7 +187,7 @@ async def test_late_removal_skips_openbao_unless_it_has_revoked(
 ) -> None:
     monkeypatch.setattr(common, "is_last_attempt", lambda: False)
     ctx = replace(without_plane(database_context()), journal=SimpleNamespace(result=lambda _: is_revoked))
-    assert common.must_skip_openbao(ctx, SimpleNamespace(left=0.0)) is not is_revoked
+    assert common.must_skip_openbao(replace(ctx, guard=SimpleNamespace(left=0.0))) is not is_revoked
 
 
 @pytest.mark.parametrize("trace", ["", "role", "Database"])
@@ -195,7 +195,7 @@ async def test_late_removal_skips_openbao_unless_it_has_revoked(
 async def test_order_without_a_claim_creates_a_schema_only_if_it_has_made_nothing(trace: str) -> None:
     ctx = served_context() if trace == "role" else database_context()
     found = seen(live(manifests.database(ctx.order))) if trace == "Database" else seen()
-    session = SimpleNamespace(run=AsyncMock(return_value=True))
+    session = session_with(AsyncMock(return_value=True))
     assert await provision._claim_schema(ctx, found, session, has_role=False) is None
     assert session.run.called is (not trace)
 
@@ -210,7 +210,7 @@ async def test_only_a_new_order_ends_the_access_that_is_left_on_its_name(
     close = stub(monkeypatch, ReplicatedServers, "close_leftovers")
     labels = {manifests.SCHEMA_KEY: "key"}
     await claims.claim(ctx.management, "openstack", manifests.claim(ctx.order), ctx.inputs.ref.workflow_id, labels)
-    session = SimpleNamespace(run=AsyncMock(side_effect=[False, True, True]), revoke=AsyncMock())
+    session = session_with(AsyncMock(side_effect=[False, True, True]))
     await provision._claim_schema(ctx, seen(), session, has_role=False)
     assert (close.called, session.revoke.called) == (is_new, is_new)
 
@@ -230,6 +230,6 @@ async def test_missing_crd_does_not_prove_that_a_database_has_no_users() -> None
 async def test_revocation_is_skipped_only_without_a_plane_and_without_time() -> None:
     ctx = replace(database_context(), journal=SimpleNamespace(result=lambda _name: None))
     without_plane = replace(ctx, inputs=ctx.inputs.model_copy(update={"plane": None}))
-    assert common.must_skip_openbao(without_plane, SimpleNamespace(left=0))
-    assert not common.must_skip_openbao(without_plane, SimpleNamespace(left=600))
-    assert not common.must_skip_openbao(ctx, SimpleNamespace(left=0))
+    assert common.must_skip_openbao(replace(without_plane, guard=SimpleNamespace(left=0)))
+    assert not common.must_skip_openbao(replace(without_plane, guard=SimpleNamespace(left=600)))
+    assert not common.must_skip_openbao(replace(ctx, guard=SimpleNamespace(left=0)))

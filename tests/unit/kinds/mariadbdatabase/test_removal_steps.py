@@ -20,7 +20,7 @@ from tests.support import clock
 from tests.support.decisions.databases import plane
 from tests.support.decisions.objects import seen
 from tests.support.steps.contexts import context, has_written, put, with_order, writes_only_under_guard
-from tests.support.steps.databases import database_context
+from tests.support.steps.databases import database_context, session_with
 from workflows.api.kinds import LEASE, MARIADB_DATABASE, SECRET
 from workflows.api.openbao import CLIENT
 from workflows.mariadbdatabase import manifests
@@ -31,7 +31,7 @@ from workflows.reconcile.observed import reference
 
 async def drop(fate: SchemaDisposition, *results: object, had_database: bool = True, **order: Any) -> SchemaDisposition:
     """Drops the schema on a server that gives these results to the SQL scripts, and expects no further script."""
-    session = SimpleNamespace(run=AsyncMock(side_effect=results))
+    session = session_with(AsyncMock(side_effect=results))
     ctx = replace(database_context(**order), openbao=SimpleNamespace(session=lambda *_: nullcontext(session)))
     await put(ctx, manifests.mariadb(ctx.order))
     leaving = schema.SchemaRemoval(
@@ -81,7 +81,7 @@ async def test_failed_drop_is_skipped_only_if_no_schema_can_have_been_created() 
 @clock.virtual
 async def test_revocation_stays_unconfirmed_only_if_openbao_permits_no_check() -> None:
     async def confirm(error: OpenBaoError) -> revocation.RevocationResult:
-        session = SimpleNamespace(run=AsyncMock(side_effect=error))
+        session = session_with(AsyncMock(side_effect=error))
         return await revocation.confirm_end(database_context(), session, DatabaseUsers("shop", b"ann", "openstack"))
 
     assert await confirm(not_onboarded()) is revocation.RevocationResult.UNCONFIRMED
@@ -93,7 +93,7 @@ async def test_revocation_stays_unconfirmed_only_if_openbao_permits_no_check() -
 async def test_no_user_is_locked_by_a_schema_name_that_is_no_identifier() -> None:
     ctx = database_context()
     own = await revocation.own_users(ctx, "shop-%", "openstack")
-    session = SimpleNamespace(run=AsyncMock(side_effect=[False, False]), revoke=AsyncMock())
+    session = session_with(AsyncMock(side_effect=[False, False]))
     assert await revocation.confirm_end(ctx, session, own) is revocation.RevocationResult.CONFIRMED
     assert (
         await revocation.confirm_end(ctx, session, replace(own, delivered=b"ann"))
@@ -105,27 +105,27 @@ async def test_no_user_is_locked_by_a_schema_name_that_is_no_identifier() -> Non
 async def test_another_orders_claim_is_not_changed() -> None:
     ctx = database_context()
     await claims.claim(ctx.management, "openstack", "claim", "another order", dict.fromkeys(ctx.marks.labels, "other"))
-    assert not await has_written(ctx, schema.add_key(ctx, ctx.guard, "claim"))
+    assert not await has_written(ctx, schema.add_key(ctx, "claim"))
     for fate in (SchemaDisposition.KEPT, SchemaDisposition.RELEASED):
-        assert not await has_written(ctx, schema.release_or_retain_claims(ctx, ctx.guard, "claim", fate))
+        assert not await has_written(ctx, schema.release_or_retain_claims(ctx, "claim", fate))
 
 
 @clock.virtual
 async def test_claim_and_record_of_unrevoked_users_are_written_only_under_the_guard() -> None:
     ctx = database_context()
     await writes_only_under_guard(
-        ctx, lambda ctx: schema.release_or_retain_claims(ctx, ctx.guard, "claim", SchemaDisposition.KEPT)
+        ctx, lambda ctx: schema.release_or_retain_claims(ctx, "claim", SchemaDisposition.KEPT)
     )
     unclaimed = SimpleNamespace(is_unclaimed=True, claim_name="unkeyed")
-    await writes_only_under_guard(ctx, lambda ctx: schema.claim_schema_of_database(ctx, ctx.guard, unclaimed))
-    await writes_only_under_guard(ctx, lambda ctx: schema.add_key(ctx, ctx.guard, "unkeyed"))
-    await writes_only_under_guard(ctx, lambda ctx: unrevoked.start_wait(ctx, ctx.guard, None))
+    await writes_only_under_guard(ctx, lambda ctx: schema.claim_schema_of_database(ctx, unclaimed))
+    await writes_only_under_guard(ctx, lambda ctx: schema.add_key(ctx, "unkeyed"))
+    await writes_only_under_guard(ctx, lambda ctx: unrevoked.start_wait(ctx, None))
     record = await unrevoked.read(ctx)
-    await writes_only_under_guard(ctx, lambda ctx: unrevoked.end_wait(ctx, ctx.guard, record))
+    await writes_only_under_guard(ctx, lambda ctx: unrevoked.end_wait(ctx, record))
     await writes_only_under_guard(
         ctx, lambda ctx: ctx.once("any", lambda: put(ctx, reference(LEASE, "openstack", "any")))
     )
-    await writes_only_under_guard(ctx, lambda ctx: unrevoked.delete(ctx, ctx.guard, record))
+    await writes_only_under_guard(ctx, lambda ctx: unrevoked.delete(ctx, record))
 
 
 @clock.virtual
@@ -150,7 +150,7 @@ async def test_client_certificate_is_deleted_only_if_it_is_untrusted_and_cert_ma
 @clock.virtual
 async def test_dropped_schema_is_created_again_only_under_the_orders_own_keyed_claim(obstacle: str) -> None:
     async def check(ctx: DatabaseContext) -> None:
-        session.run = AsyncMock(side_effect=[False, obstacle != "foreign schema", True])
+        session.run = session.query = AsyncMock(side_effect=[False, obstacle != "foreign schema", True])
         await checks.check_user_and_schema(ctx, seen(), session, b"ann")
 
     ctx, session = with_order(database_context(), paused="paused" if obstacle == "paused" else ""), SimpleNamespace()
@@ -165,13 +165,13 @@ async def test_dropped_schema_is_created_again_only_under_the_orders_own_keyed_c
 async def test_user_that_has_lost_its_access_is_reported() -> None:
     ctx = database_context(status={"credentialsRefreshedAt": ""})
     assert (
-        await checks.check_user_and_schema(ctx, seen(), SimpleNamespace(run=AsyncMock(return_value=False)), b"ann")
+        await checks.check_user_and_schema(ctx, seen(), session_with(AsyncMock(return_value=False)), b"ann")
     ).dropped_user
 
 
 @clock.virtual
 async def test_users_that_a_revocation_has_missed_are_locked() -> None:
-    session = SimpleNamespace(run=AsyncMock(side_effect=[False, True, True, True]), revoke=AsyncMock())
+    session = session_with(AsyncMock(side_effect=[False, True, True, True]))
     end = await revocation.confirm_end(database_context(), session, DatabaseUsers("shop", b"ann", "openstack"))
     assert (end, session.run.await_count) == (revocation.RevocationResult.CONFIRMED, 4)
 
