@@ -98,7 +98,7 @@ async def test_ui_shows_the_compensations_of_a_database_and_the_one_that_waits(
         await invoices.delete()
         await invoices.gone()
         await window.shows(f"{await page(real_stack, invoices.workflow_id)}/timeline", *compensations, "release")
-        await window.picture(images(tmp_path) / "temporal-teardown.png")
+        await window.picture(images(tmp_path) / "temporal-teardown.png", x=272, y=735, width=1072, height=252)
 
         async with sealed(real_stack):
             await reports.delete()
@@ -106,6 +106,5 @@ async def test_ui_shows_the_compensations_of_a_database_and_the_one_that_waits(
             where = await page(real_stack, reports.workflow_id)
             await window.shows(f"{where}/user-metadata", "waits in the compensation revoke_database_users", "sealed")
             text = await window.shows(f"{where}/timeline", "revoke_database_users", "settle")
-            await window.picture(images(tmp_path) / "temporal-sealed.png")
             assert not any(name in text for name in compensations[1:])
         await reports.gone(120)

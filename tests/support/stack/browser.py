@@ -76,10 +76,11 @@ class Window:
             assert time.monotonic() < deadline, f"{address} does not show {missing}, but:\n{text[:3000]}"
             await asyncio.sleep(1)
 
-    async def picture(self, file: Path) -> None:
-        """Saves a screenshot."""
+    async def picture(self, file: Path, **area: int) -> None:
+        """Saves a screenshot, by default of the whole window. `area` has `x`, `y`, `width` and `height`."""
         await asyncio.sleep(1)  # fonts and transitions
-        shot = await self.call("Page.captureScreenshot", format="png")
+        clip = {"x": 0, "y": 0, "width": WIDTH, "height": HEIGHT, "scale": 1, **area}
+        shot = await self.call("Page.captureScreenshot", format="png", clip=clip)
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_bytes(base64.b64decode(shot["data"]))
 
