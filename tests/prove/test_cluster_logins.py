@@ -30,7 +30,7 @@ from tests.support.temporal import temporal_program
 from tests.support.waiting import until
 from tests.support.watcher.forwarder import Forwarder, forwarding
 from tests.support.worker.program import Program, free_port
-from worker.cli import kubeconfig as persons
+from worker.cli.cluster import kubeconfig as persons
 from worker.settings import WorkerSettings
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.reconcile.order import OrderRef

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from activities.clients.kube.cluster import Object
-from worker.cli import orders
+from worker.cli.cluster import orders
 from workflows.api.kinds import KEYSTONE_PROJECT
 
 

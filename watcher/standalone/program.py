@@ -41,7 +41,7 @@ from watcher.standalone.settings import HTTP_PORT, RunOptions, RunSettings
 from worker import checks as worker_checks
 from worker import health
 from worker import program as worker
-from worker.cli import kubeconfig
+from worker.cli.cluster import kubeconfig
 from worker.runtime import release, start, temporal
 from worker.runtime.installation import RUN, Installation
 from worker.runtime.startup import CannotStart, StopRequested, in_pod, on_stop_signal, run_or_cancel_on_stop

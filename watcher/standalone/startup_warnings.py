@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli.orders import conditions_of
+from worker.cli.cluster.orders import conditions_of
 from worker.settings import WorkerSettings
 from workflows.api.kinds import CONTROL_PLANE, KORC_ROLE_ASSIGNMENT, STORE_KINDS
 from workflows.controlplane.eligibility import is_manageable

@@ -20,8 +20,8 @@ import click
 from click import Argument, Context, Option, Parameter
 
 from worker.cli import FILES, arguments, resolve, verbs
-from worker.cli.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.manifests.commands import install, new
+from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.plane.group import plane
 from worker.cli.selftest.command import selftest
 from worker.cli.verbs import PLACE, TIMEOUT, ClusterCommand, MainGroup, output
@@ -143,7 +143,8 @@ def _operator_version(kubeconfig: Path | None, context: str | None, operator_nam
     if not (kubeconfig or context or _has_default_cluster()):
         return ""
     with importing():
-        from worker.cli import commands, operator_version
+        from worker.cli import commands
+        from worker.cli.cluster import operator_version
     try:
         namespace = commands.checked_settings(operator_namespace=operator_namespace).operator_namespace
         return operator_version.read(kubeconfig, context, namespace)

@@ -11,8 +11,8 @@ import pkgutil
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from worker.cli.clients import CliClients, CommandLineSettings, describe_error, is_temporal_error, settings
-from worker.cli.errors import CommandError
+from worker.cli.cluster.clients import CliClients, CommandLineSettings, describe_error, is_temporal_error, settings
+from worker.cli.output.errors import CommandError
 from worker.runtime.start import allow_deep_objects, importing
 from worker.settings import BadSettings
 from workflows.reconcile.order import OrderRef
@@ -25,7 +25,7 @@ T = TypeVar("T")
 _FUNCTIONS = {
     "list": "listing.listing:run",
     "get": "listing.listing:run",
-    "names": "lookup:names",
+    "names": "cluster.lookup:names",
     "explain": "explain.printing:run",
     "describe": "explain.printing:run",
     "wait": "waiting.wait:run",

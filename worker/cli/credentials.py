@@ -10,10 +10,10 @@ import sys
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
-from worker.cli import lookup, orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients, is_forbidden
-from worker.cli.errors import CommandError, print_stderr
+from worker.cli.cluster import lookup, orders
+from worker.cli.cluster.clients import CliClients, is_forbidden
+from worker.cli.output.errors import CommandError, print_stderr
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET
 from workflows.api.meta import Meta
 from workflows.declaration.kind import OrderKind

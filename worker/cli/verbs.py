@@ -13,7 +13,8 @@ import click
 from click import Context, Option, Parameter
 from click.shell_completion import CompletionItem
 
-from worker.cli import arguments, errors, suggestions
+from worker.cli import arguments
+from worker.cli.output import errors, suggestions
 from worker.runtime.imports import importing
 from workflows.api.kinds import Kind
 
@@ -131,7 +132,7 @@ class ClusterCommand(click.Command):
 
 def context_namespace(ctx: Context) -> str:
     """Returns the namespace of the kubeconfig's context. Empty if it has none."""
-    from worker.cli import kubeconfig
+    from worker.cli.cluster import kubeconfig
 
     return kubeconfig.namespace(ctx.params["kubeconfig"], ctx.params["context"])
 

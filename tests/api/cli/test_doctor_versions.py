@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack
 from activities.clients.kube.cluster import Object
 from tests.support.command_line import run
 from tests.support.world import World
-from worker.cli import workloads
+from worker.cli.cluster import workloads
 from worker.cli.doctor import versions
 
 DEPLOYMENT, STATEFUL_SET = workloads.KINDS

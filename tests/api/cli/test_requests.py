@@ -16,7 +16,7 @@ from deploy.local.parts import temporal
 from tests.support.cli_runner import cli
 from tests.support.waiting import until
 from tests.support.world import World
-from worker.cli.clients import CliClients, CommandLineSettings
+from worker.cli.cluster.clients import CliClients, CommandLineSettings
 from worker.cli.explain import report as explain
 from worker.cli.explain import runs
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL as CREDENTIAL

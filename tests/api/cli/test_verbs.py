@@ -27,7 +27,7 @@ from tests.support.cli_runner import cli, environment
 from tests.support.command_line import closed_port
 from tests.support.waiting import until
 from tests.support.world import REGISTRATIONS, TARGET, World
-from worker.cli.clients import CliClients, CommandLineSettings
+from worker.cli.cluster.clients import CliClients, CommandLineSettings
 from worker.cli.explain import report as explain
 from workflows.api.kinds import KEYSTONE_PROJECT, SECRET, Kind
 from workflows.reconcile.order import OrderRef

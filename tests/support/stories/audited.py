@@ -12,7 +12,7 @@ from tests.support.stories.tenants import Tenants
 from worker.cli.audit import audit, openbao
 from worker.cli.audit.finding import AuditReport, Problem
 from worker.cli.audit.keystone import AcceptedAccess
-from worker.cli.clients import CliClients, settings
+from worker.cli.cluster.clients import CliClients, settings
 from worker.cli.keystone import config, login
 from workflows.api.kinds import MARIADB, SECRET_STORE
 from workflows.api.requests import RESYNC_REQUESTED

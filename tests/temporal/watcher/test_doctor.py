@@ -9,8 +9,8 @@ import pytest
 from tests.support.waiting import until
 from tests.support.watcher.objects import ref
 from watcher.queue.signals import TemporalSignaller
+from worker.cli.cluster.orders import Order, OrderList
 from worker.cli.doctor.installation.temporal import check_order_workflows
-from worker.cli.orders import Order, OrderList
 from workflows.lockout import contract
 
 

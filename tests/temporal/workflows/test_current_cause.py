@@ -7,7 +7,7 @@ import pytest
 from activities.clients.errors import ClusterError
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
-from worker.cli.orders import order_of
+from worker.cli.cluster.orders import order_of
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystone import membership
 from workflows.keystoneproject import reasons

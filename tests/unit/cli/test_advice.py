@@ -6,14 +6,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from worker.cli import lookup
 from worker.cli.arguments import OrderName, Selection, WaitGoal
-from worker.cli.clients import CliClients, settings
+from worker.cli.cluster import lookup
+from worker.cli.cluster.clients import CliClients, settings
+from worker.cli.cluster.orders import FailedList, OrderList
 from worker.cli.doctor.plane import planes
-from worker.cli.errors import CommandError
 from worker.cli.explain.remedies import chapters, remedy
 from worker.cli.listing import selecting
-from worker.cli.orders import FailedList, OrderList
+from worker.cli.output.errors import CommandError
 from worker.cli.plane import assign
 from worker.cli.plane.assignment_editor import Change, EditEffect
 from worker.cli.waiting import wait

@@ -16,7 +16,7 @@ from click.testing import CliRunner
 from worker.cli import FILES, arguments, commands
 from worker.cli.__main__ import main
 from worker.cli.arguments import Selection
-from worker.cli.clients import CliClients, settings
+from worker.cli.cluster.clients import CliClients, settings
 from worker.cli.verbs import ClusterCommand
 from workflows.declared import ALL_KINDS
 from workflows.registry import with_planes

@@ -17,7 +17,7 @@ from activities.clients.errors import ClusterError
 from tests.support.command_line import closed_port
 from tests.support.fakes.static_apiserver import serving
 from worker.cli.__main__ import main
-from worker.cli.clients import describe_error
+from worker.cli.cluster.clients import describe_error
 from worker.runtime.installation import Installation
 from workflows.reconcile.naming import WATCHER_LEASE
 
@@ -152,7 +152,7 @@ def test_version_adds_the_operators_and_keeps_stdout_and_the_exit_code(server, m
     assert "do not report it" in note()
     server.refusal = 403, "Forbidden"
     assert "do not have permission" in note()
-    monkeypatch.setattr("worker.cli.operator_version._SECONDS", 0.01)
+    monkeypatch.setattr("worker.cli.cluster.operator_version._SECONDS", 0.01)
     monkeypatch.setattr("worker.runtime.installation.read", lambda *_: asyncio.sleep(5))
     assert "did not respond" in note()
     monkeypatch.delenv("KUBECONFIG")

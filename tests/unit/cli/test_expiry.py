@@ -18,10 +18,10 @@ from tests.support.expiry import DAY, HOUR, START, credential, with_status
 from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli.act import pause
 from worker.cli.arguments import OrderName
+from worker.cli.cluster.orders import Order, order_of
 from worker.cli.doctor.check import Check
 from worker.cli.doctor.orders import expiring
 from worker.cli.explain import printing, report
-from worker.cli.orders import Order, order_of
 from worker.cli.plane import assign
 from worker.cli.plane.assignment_editor import Change, EditEffect
 from workflows.api.kinds import LEASE

@@ -8,8 +8,8 @@ from click.testing import CliRunner
 
 from activities.clients.kube import kubeconfig
 from worker.cli.__main__ import main
-from worker.cli.errors import CommandError
 from worker.cli.keystone import loader, stored_credential
+from worker.cli.output.errors import CommandError
 from worker.cli.plane.credential import with_auth_url
 from workflows.api.controlplane import ControlPlane
 from workflows.api.documents import LimitedDecoder, LimitedLoader

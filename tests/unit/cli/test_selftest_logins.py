@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from worker.cli.errors import CommandError
+from worker.cli.output.errors import CommandError
 from worker.cli.selftest.logins import TeamLogin
 
 

@@ -9,11 +9,11 @@ import pytest
 
 from activities.clients.errors import NotServed
 from tests.support.command_line import given_options
-from worker.cli.clients import settings
+from worker.cli.cluster.clients import settings
 from worker.cli.doctor.installation import management, permissions
 from worker.cli.doctor.plane import stores
-from worker.cli.errors import sanitize_line
 from worker.cli.explain.remedies import chapters
+from worker.cli.output.errors import sanitize_line
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_USER, KORC_PROJECT, SECRET
 from workflows.api.orders.keystoneservice import KeystoneServiceSpec

@@ -8,8 +8,8 @@ import pytest
 from rich.console import Console
 
 from tests.support.order_summaries import order
-from worker.cli import show
 from worker.cli.listing import listing, watch
+from worker.cli.output import show
 
 
 @pytest.mark.parametrize("width", range(60, 200, 10))

@@ -23,9 +23,9 @@ from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig
 from tests import ROOT
 from tests.support.order_summaries import order, raw
-from worker.cli import kubeconfig, orders, rotations
 from worker.cli.__main__ import main
-from worker.cli.clients import CliClients, settings
+from worker.cli.cluster import kubeconfig, orders, rotations
+from worker.cli.cluster.clients import CliClients, settings
 from worker.cli.doctor import doctor
 from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
 from worker.cli.doctor.installation.permissions import Permission, needed_on_management, needed_on_target

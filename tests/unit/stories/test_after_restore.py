@@ -13,7 +13,7 @@ from tests.support.stories.story import RESTORES, ready
 from tests.support.stories.tenants import reported, roles_of, story_test
 from tests.support.stories.vhosts import Vhosts
 from tests.support.tenants import prefix
-from worker.cli.errors import CommandError
+from worker.cli.output.errors import CommandError
 from worker.cli.restore.report import RepairCounts
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_USER
 

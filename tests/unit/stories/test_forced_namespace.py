@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.stories.tenants import story_test
 from tests.support.world import run
-from worker.cli import orders
+from worker.cli.cluster import orders
 from worker.cli.doctor.orders import deletions
 from workflows.api.kinds import NAMESPACE
 from workflows.keystone.teardown.revocation import REVOKES

@@ -15,7 +15,7 @@ from tests.support.stories.tenants import roles_of, story_test
 from tests.support.tenants import prefix
 from tests.support.world import run
 from worker.cli.doctor.orders import lockouts as doctor
-from worker.cli.errors import CommandError
+from worker.cli.output.errors import CommandError
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_USER, LEASE
 from workflows.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport

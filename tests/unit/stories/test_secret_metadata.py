@@ -7,9 +7,9 @@ from tests.support.fakes.keystone import Refused
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.world import run
+from worker.cli.cluster.orders import order_of
 from worker.cli.consumers.replacement import replaced_at
 from worker.cli.explain.remedies import remedy
-from worker.cli.orders import order_of
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET
 from workflows.api.requests import ROTATE_NOW
 from workflows.logins.passwords import MAYBE_RECORDED

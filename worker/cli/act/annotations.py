@@ -15,10 +15,10 @@ from typing import Self
 
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli import lookup, orders
-from worker.cli.clients import CliClients, is_forbidden
-from worker.cli.errors import CommandError, print_stderr
-from worker.cli.orders import Order
+from worker.cli.cluster import lookup, orders
+from worker.cli.cluster.clients import CliClients, is_forbidden
+from worker.cli.cluster.orders import Order
+from worker.cli.output.errors import CommandError, print_stderr
 from workflows.api.controlplane import is_paused
 from workflows.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE
 from workflows.api.requests import LAST_RESYNC, RESYNC_REQUESTED

@@ -2,7 +2,7 @@
 
 from activities.clients.kube.clusters import BadKubeconfig
 from worker.cli.act.annotations import SelectedOrder
-from worker.cli.clients import CliClients, is_forbidden
+from worker.cli.cluster.clients import CliClients, is_forbidden
 
 
 async def can_replace(clients: CliClients, error: Exception) -> bool:

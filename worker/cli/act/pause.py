@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from activities.clients.errors import ClusterError
-from worker.cli import show
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
 from worker.cli.arguments import OrderName
-from worker.cli.clients import CliClients
-from worker.cli.errors import print_stderr
-from worker.cli.rotations import describe_expiry, expiry_of_order
+from worker.cli.cluster.clients import CliClients
+from worker.cli.cluster.rotations import describe_expiry, expiry_of_order
+from worker.cli.output import show
+from worker.cli.output.errors import print_stderr
 from workflows.api.controlplane import PAUSED, is_paused
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Model

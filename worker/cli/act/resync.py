@@ -10,11 +10,12 @@ from rich.console import Console
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig
-from worker.cli import orders, show
 from worker.cli.act import fallback
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder, timeout_with_progress
-from worker.cli.clients import CliClients
-from worker.cli.errors import CommandError, print_stderr
+from worker.cli.cluster import orders
+from worker.cli.cluster.clients import CliClients
+from worker.cli.output import show
+from worker.cli.output.errors import CommandError, print_stderr
 from workflows.api.meta import Model, find_condition
 from workflows.api.requests import LAST_RESYNC
 from workflows.keystone import findings

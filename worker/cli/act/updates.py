@@ -9,10 +9,10 @@ from temporalio.client import Client, WorkflowUpdateFailedError, WorkflowUpdateR
 from temporalio.service import RPCError, RPCStatusCode
 
 from worker.cli.act.annotations import timeout_with_progress
-from worker.cli.clients import CliClients
-from worker.cli.errors import CommandError
+from worker.cli.cluster.clients import CliClients
+from worker.cli.cluster.orders import age
 from worker.cli.explain import runs
-from worker.cli.orders import age
+from worker.cli.output.errors import CommandError
 from workflows.reconcile.order import RESYNC, OrderRef
 
 Response = TypeVar("Response")

@@ -14,17 +14,17 @@ from pathlib import Path
 from rich.console import Console
 
 from activities.clients.kube.clusters import Clusters
-from worker.cli import show
 from worker.cli.audit import compare, connections, imports, keystone, openbao, resync
 from worker.cli.audit.finding import AuditFinding, AuditReport, ComparisonResult, Problem
 from worker.cli.audit.inventory import Inventory, read_inventory, ref_in_labels
 from worker.cli.audit.keystone import AcceptedAccess
-from worker.cli.clients import CliClients, describe_error
+from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.doctor.check import CheckState
 from worker.cli.doctor.orders import leftovers
-from worker.cli.errors import CommandError, print_stderr
 from worker.cli.keystone import config, stored_credential
 from worker.cli.keystone.config import AdminCloud
+from worker.cli.output import show
+from worker.cli.output.errors import CommandError, print_stderr
 from workflows.api import probed_login
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_GROUP

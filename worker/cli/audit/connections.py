@@ -22,8 +22,8 @@ from requests import RequestException
 from activities.clients.kube.cluster import Cluster
 from worker.cli.audit.finding import AuditFinding, ComparisonResult, Problem
 from worker.cli.audit.stored_connection import Connection, UnknownAddress, differences
-from worker.cli.clients import describe_error
-from worker.cli.errors import CommandError
+from worker.cli.cluster.clients import describe_error
+from worker.cli.output.errors import CommandError
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import MARIADB, SECRET
 from workflows.api.openbao import ENGINE

@@ -7,7 +7,7 @@ from enum import Enum
 
 from pydantic import Field
 
-from worker.cli.show import Advice
+from worker.cli.output.show import Advice
 from workflows.api.meta import Model
 
 

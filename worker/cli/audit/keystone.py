@@ -14,10 +14,10 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import NamedTuple
 
-from worker.cli.errors import CommandError
 from worker.cli.keystone import login
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError, ListTruncated, Row, for_each
+from worker.cli.output.errors import CommandError
 from workflows.reconcile.naming import keystone_name_key
 
 NOUNS = ("project", "user", "service", "endpoint")

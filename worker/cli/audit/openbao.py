@@ -20,8 +20,8 @@ from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.cli.audit.finding import AuditFinding, ComparisonResult, Problem
 from worker.cli.audit.inventory import Inventory
-from worker.cli.errors import CommandError
 from worker.cli.keystone.lists import for_each
+from worker.cli.output.errors import CommandError
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CLUSTER_SECRET_STORE, MARIADB_DATABASE, PUSH_SECRET, STORE_KINDS
 from workflows.api.openbao import ENGINE

@@ -10,9 +10,9 @@ from collections.abc import Collection, Iterable, Sequence
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
 from worker.cli.audit.finding import AuditFinding
 from worker.cli.audit.inventory import Inventory
-from worker.cli.clients import CliClients, describe_error
-from worker.cli.orders import Order
-from worker.cli.reads import in_batches
+from worker.cli.cluster.clients import CliClients, describe_error
+from worker.cli.cluster.orders import Order
+from worker.cli.cluster.reads import in_batches
 from workflows.keystone.findings import has_finding
 from workflows.logins import rejected_password
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from worker.cli.orders import Order, format_time_with_distance
-from worker.cli.rotations import credential_of
+from worker.cli.cluster.orders import Order, format_time_with_distance
+from worker.cli.cluster.rotations import credential_of
 from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, users_from_status
 from workflows.api.rotation import CredentialStatus, Schedule
 from workflows.declaration.kind import OrderKind

@@ -12,12 +12,12 @@ from datetime import datetime
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
-from worker.cli.clients import CliClients, describe_error, is_forbidden
+from worker.cli.cluster.clients import CliClients, describe_error, is_forbidden
+from worker.cli.cluster.orders import Order
 from worker.cli.consumers import pods, replacement
 from worker.cli.consumers.pods import Consumer, Owner
-from worker.cli.names import join_truncated
-from worker.cli.orders import Order
-from worker.cli.show import Advice
+from worker.cli.output.names import join_truncated
+from worker.cli.output.show import Advice
 from workflows.api.kinds import SECRET
 from workflows.api.meta import Model
 from workflows.api.secret import secret_name

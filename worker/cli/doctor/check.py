@@ -7,8 +7,8 @@ from enum import Enum
 
 from pydantic import Field
 
-from worker.cli.clients import describe_error, is_forbidden
-from worker.cli.show import Advice
+from worker.cli.cluster.clients import describe_error, is_forbidden
+from worker.cli.output.show import Advice
 from workflows.api.meta import Model
 
 AS_ADMINISTRATOR = "run `c5c3-orders doctor` as a cluster administrator"

@@ -7,13 +7,13 @@ from datetime import UTC, datetime, timedelta
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import Clusters
-from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients, is_forbidden
+from worker.cli.cluster import orders
+from worker.cli.cluster.clients import CliClients, is_forbidden
+from worker.cli.cluster.orders import Order
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.doctor.orders import restarts
-from worker.cli.names import join_truncated
-from worker.cli.orders import Order
+from worker.cli.output.names import join_truncated
 from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.reconcile.naming import WATCHER_LEASE
 

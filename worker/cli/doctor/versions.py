@@ -17,7 +17,7 @@ from temporalio.service import RPCError
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
-from worker.cli import workloads
+from worker.cli.cluster import workloads
 from worker.cli.doctor.check import Check, ok, skip, warn
 
 AREA = "versions"

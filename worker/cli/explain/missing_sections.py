@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from activities.clients.errors import NotServed
-from worker.cli.clients import describe_error, is_forbidden
+from worker.cli.cluster.clients import describe_error, is_forbidden
 
 
 class MissingSections:

@@ -7,17 +7,18 @@ from datetime import UTC, datetime
 
 from rich.console import Console
 
-from worker.cli import lookup, show
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients
-from worker.cli.errors import print_stderr
+from worker.cli.cluster import lookup
+from worker.cli.cluster.clients import CliClients
+from worker.cli.cluster.orders import Order, age, format_time_with_distance
+from worker.cli.cluster.rotations import CredentialDates, describe_expiry
 from worker.cli.explain import report, runs
 from worker.cli.explain.children import ExplainedChild
 from worker.cli.explain.report import ExplainedCondition, ExplainReport
 from worker.cli.explain.runs import ExplainedRun, ExplainedStep
-from worker.cli.orders import Order, age, format_time_with_distance
-from worker.cli.rotations import CredentialDates, describe_expiry
-from worker.cli.show import Row, styled
+from worker.cli.output import show
+from worker.cli.output.errors import print_stderr
+from worker.cli.output.show import Row, styled
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.plane_spec import describe_quotas
 from workflows.reconcile.conditions import NOT_ALL_READY, READY

@@ -15,18 +15,19 @@ from pydantic import Field
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
-from worker.cli import lookup, orders, suggestions
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients, describe_error
+from worker.cli.cluster import lookup, orders
+from worker.cli.cluster.clients import CliClients, describe_error
+from worker.cli.cluster.orders import Order
+from worker.cli.cluster.rotations import CredentialDates, credential_of, expiry_of_order
 from worker.cli.consumers import stale
 from worker.cli.explain import children, runs
 from worker.cli.explain.children import ExplainedChild
 from worker.cli.explain.missing_sections import MissingSections
 from worker.cli.explain.remedies import remedy
 from worker.cli.explain.runs import ExplainedRun
-from worker.cli.orders import Order
-from worker.cli.rotations import CredentialDates, credential_of, expiry_of_order
-from worker.cli.show import Advice
+from worker.cli.output import suggestions
+from worker.cli.output.show import Advice
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Condition, Model

@@ -18,7 +18,7 @@ from requests.utils import DEFAULT_CA_BUNDLE_PATH
 
 from activities.clients import text_files
 from activities.clients.openstack.authentication import VerifyingAdapter
-from worker.cli.errors import CommandError, print_stderr
+from worker.cli.output.errors import CommandError, print_stderr
 
 MOST_BYTES = 128 * 1024 - len("cacert=\0")
 """Linux does not start a process that has a longer environment variable."""

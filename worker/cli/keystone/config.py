@@ -15,9 +15,9 @@ from openstack.config.cloud_region import CloudRegion
 from openstack.exceptions import ConfigException
 
 from activities.clients.openstack.authentication import AUTH_FIELDS, default_domains
-from worker.cli.errors import CommandError
 from worker.cli.keystone import ca_bundle
 from worker.cli.keystone.loader import QUOTE, CloudConfigLoader
+from worker.cli.output.errors import CommandError
 
 INTERFACES = ("public", "internal", "admin")
 SECRETS = ("password", "application_credential_secret")

@@ -14,7 +14,7 @@ import yaml
 from openstack.config import OpenStackConfig
 
 from activities.clients import text_files
-from worker.cli.errors import CommandError
+from worker.cli.output.errors import CommandError
 from workflows.api.documents import LimitedDecoder, LimitedLoader, TooComplex
 
 QUOTE = "put values with special characters in single quotes"

@@ -18,9 +18,9 @@ from activities.clients.openstack.authentication import (
     innermost_error_text,
     is_keystones_refusal,
 )
-from worker.cli.errors import CommandError
 from worker.cli.keystone.config import INTERFACES, SECRETS, AdminCloud
 from worker.cli.keystone.loader import QUOTE
+from worker.cli.output.errors import CommandError
 
 _SECONDS = 20
 _NO_CAUSE = "The request you have made requires authentication."

@@ -11,9 +11,9 @@ from tempfile import NamedTemporaryFile
 import yaml
 
 from activities.clients.kube.cluster import Cluster
-from worker.cli.errors import CommandError
 from worker.cli.keystone import config
 from worker.cli.keystone.config import AdminCloud
+from worker.cli.output.errors import CommandError
 from workflows.api import probed_login
 from workflows.api.controlplane import ControlPlane
 from workflows.api.documents import LimitedLoader, TooComplex

@@ -7,14 +7,15 @@ from functools import partial
 
 from rich.console import Console
 
-from worker.cli import lookup, show
 from worker.cli.arguments import MANAGEMENT, Selection
-from worker.cli.clients import CliClients
-from worker.cli.errors import print_stderr
+from worker.cli.cluster import lookup
+from worker.cli.cluster.clients import CliClients
+from worker.cli.cluster.orders import Order, OrderList
 from worker.cli.listing import selecting, watch
 from worker.cli.listing.selecting import Filter
 from worker.cli.listing.table import Table, row_of
-from worker.cli.orders import Order, OrderList
+from worker.cli.output import show
+from worker.cli.output.errors import print_stderr
 from workflows.reconcile.order import OrderRef
 
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT, Selection
-from worker.cli.clients import CliClients, CommandLineSettings
-from worker.cli.errors import print_stderr
-from worker.cli.orders import TARGETS, FailedList, Order, OrderList, OrderSource
+from worker.cli.cluster import orders
+from worker.cli.cluster.clients import CliClients, CommandLineSettings
+from worker.cli.cluster.orders import TARGETS, FailedList, Order, OrderList, OrderSource
+from worker.cli.output.errors import print_stderr
 from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.reconcile import settings
 

@@ -11,9 +11,9 @@ from typing import NamedTuple
 
 from rich.text import Text
 
-from worker.cli import show
 from worker.cli.arguments import SHORT_NAMES
-from worker.cli.orders import Order, age
+from worker.cli.cluster.orders import Order, age
+from worker.cli.output import show
 
 TITLES = ("KIND", "ORDER", "READY", "REASON", "AGE", "PLANE", "MESSAGE")
 Row = Mapping[str, str]

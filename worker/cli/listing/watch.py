@@ -12,10 +12,11 @@ from contextlib import aclosing, suppress
 
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
-from worker.cli import orders, show
-from worker.cli.errors import print_stderr
+from worker.cli.cluster import orders
+from worker.cli.cluster.orders import FailedList, Order, OrderList, OrderSource
 from worker.cli.listing.table import Table, row_of
-from worker.cli.orders import FailedList, Order, OrderList, OrderSource
+from worker.cli.output import show
+from worker.cli.output.errors import print_stderr
 from workflows.api.meta import Model
 from workflows.reconcile.order import OrderRef
 

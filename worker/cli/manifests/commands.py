@@ -12,7 +12,7 @@ import click
 from click import Argument, Option
 
 from worker.cli import arguments, verbs
-from worker.cli.errors import print_stderr
+from worker.cli.output.errors import print_stderr
 
 if TYPE_CHECKING:
     from activities.clients.kube.cluster import Object

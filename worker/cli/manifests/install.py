@@ -14,8 +14,8 @@ import yaml
 
 from activities.clients.kube.cluster import Object
 from worker.cli import FILES
-from worker.cli.errors import CommandError, print_stderr
 from worker.cli.manifests import printing
+from worker.cli.output.errors import CommandError, print_stderr
 from workflows.api.kinds import CONTROL_PLANE, Kind
 
 LABELS = {"app.kubernetes.io/part-of": "c5c3-orders"}

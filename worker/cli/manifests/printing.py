@@ -12,9 +12,9 @@ import yaml
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.kubeconfig import BadKubeconfig
-from worker.cli import cluster_errors
-from worker.cli import kubeconfig as kubeconfigs
-from worker.cli.errors import print_stderr
+from worker.cli.cluster import cluster_errors
+from worker.cli.cluster import kubeconfig as kubeconfigs
+from worker.cli.output.errors import print_stderr
 from workflows.api import kinds
 from workflows.api.kinds import Kind
 from workflows.api.protection import DELETION_PROTECTION

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from activities.clients.kube.cluster import Object
 from worker.cli.arguments import GroupName
-from worker.cli.errors import CommandError
 from worker.cli.manifests import printing
+from worker.cli.output.errors import CommandError
 from workflows.api import kinds
 from workflows.api.kinds import Kind
 from workflows.reconcile.naming import LABEL_LIMIT

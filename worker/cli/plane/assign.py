@@ -22,14 +22,15 @@ from pydantic import Field
 
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli import prefixes, show
 from worker.cli.arguments import Assignment, ProjectName
-from worker.cli.clients import CliClients
+from worker.cli.cluster import prefixes
+from worker.cli.cluster.clients import CliClients
 from worker.cli.commands import checked_settings, run_connected
-from worker.cli.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.keystone import login, stored_credential
 from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError
-from worker.cli.names import join_truncated, qualified_namespace
+from worker.cli.output import show
+from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
+from worker.cli.output.names import join_truncated, qualified_namespace
 from worker.cli.plane import live, projects, quota_endpoints, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, Change, EditEffect
 from workflows.api import probed_login

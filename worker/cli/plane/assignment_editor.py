@@ -10,8 +10,8 @@ from enum import Enum
 from typing import Any
 
 from worker.cli.arguments import Assignment, GroupName, ProjectName
-from worker.cli.errors import CommandError
-from worker.cli.names import qualified_namespace
+from worker.cli.output.errors import CommandError
+from worker.cli.output.names import qualified_namespace
 from worker.cli.plane import quotas
 from workflows.api.controlplane import DEFAULT_DOMAIN
 from workflows.api.meta import Model

@@ -11,9 +11,9 @@ from typing import Any
 
 import yaml
 
-from worker.cli.errors import CommandError
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.login import AdminIdentity
+from worker.cli.output.errors import CommandError
 from workflows.api.documents import LimitedLoader, TooComplex
 from workflows.logins import clouds
 

@@ -286,7 +286,7 @@ def _parse_plane_name(text: str, namespace_flag: str | None, given: dict[str, An
 
 
 def _namespace(named: str | None, given: dict[str, Any]) -> str:
-    from worker.cli import kubeconfig
+    from worker.cli.cluster import kubeconfig
 
     if namespace := named or kubeconfig.namespace(given["kubeconfig"], given["context"]):
         return namespace

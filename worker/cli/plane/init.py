@@ -17,15 +17,15 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from activities.clients.kube.cluster import Object
-from worker.cli import prefixes
 from worker.cli.arguments import Assignment
-from worker.cli.errors import CommandError, print_stderr
+from worker.cli.cluster import prefixes
 from worker.cli.keystone import ca_bundle, config, login
 from worker.cli.keystone.ca_bundle import CaBundle
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.login import RESTRICTED, UNRESTRICT, AdminIdentity
 from worker.cli.manifests import printing
-from worker.cli.names import join_truncated, qualified_namespace
+from worker.cli.output.errors import CommandError, print_stderr
+from worker.cli.output.names import join_truncated, qualified_namespace
 from worker.cli.plane import credential, quotas, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, EditEffect
 from workflows.api.controlplane import ControlPlane

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli.errors import CommandError
+from worker.cli.output.errors import CommandError
 from workflows.api.kinds import CONTROL_PLANE
 
 _TOOLS = {

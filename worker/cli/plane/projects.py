@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from worker.cli.arguments import ProjectName
-from worker.cli.errors import CommandError, print_stderr
 from worker.cli.keystone.lists import KeystoneLister, Row
+from worker.cli.output.errors import CommandError, print_stderr
 from workflows.api.controlplane import ControlPlane
 from workflows.keystone.projects import is_reserved
 from workflows.keystone.provision.adoption import is_order_tag

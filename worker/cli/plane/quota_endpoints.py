@@ -19,7 +19,7 @@ from os_service_types import ServiceTypes
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
-from worker.cli.errors import CommandError
+from worker.cli.output.errors import CommandError
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_SERVICE

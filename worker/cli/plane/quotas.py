@@ -14,7 +14,7 @@ from typing import Any
 import click
 
 from worker.cli.arguments import QUOTA_SERVICES, UNLIMITED, Quota, similar_quota_service
-from worker.cli.errors import CommandError
+from worker.cli.output.errors import CommandError
 
 MOST_KEYS = 64
 HIGHEST_LIMIT = 2**31 - 1

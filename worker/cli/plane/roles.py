@@ -9,8 +9,8 @@ from keystoneauth1.exceptions import ClientException
 from keystoneauth1.session import Session
 
 from worker.cli.arguments import Assignment
-from worker.cli.errors import CommandError, print_stderr
-from worker.cli.privileged_roles import is_privileged
+from worker.cli.keystone.privileged_roles import is_privileged
+from worker.cli.output.errors import CommandError, print_stderr
 
 _OVERRIDE = "Use --any-role to allow it anyway"
 

@@ -13,10 +13,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli.clients import CliClients
+from worker.cli.cluster.clients import CliClients
 from worker.cli.commands import checked_settings, run_connected
-from worker.cli.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.keystone import ca_bundle, config, login, stored_credential
+from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.plane import credential, live
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, SECRET

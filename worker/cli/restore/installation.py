@@ -5,7 +5,7 @@ from __future__ import annotations
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.checks import observe_lease_renewal
-from worker.cli import workloads
+from worker.cli.cluster import workloads
 from workflows.api.kinds import LEASE
 from workflows.reconcile.naming import CHECKPOINT_LEASE, WATCHER_LEASE
 

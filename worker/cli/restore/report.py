@@ -11,10 +11,10 @@ from itertools import count
 from rich.console import Console
 from rich.progress import MofNCompleteColumn, Progress
 
-from worker.cli import show
-from worker.cli.errors import print_stderr
+from worker.cli.output import show
+from worker.cli.output.errors import print_stderr
+from worker.cli.output.show import Advice
 from worker.cli.restore.inventory import order_of
-from worker.cli.show import Advice
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT
 from workflows.api.meta import Model

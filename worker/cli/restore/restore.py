@@ -12,10 +12,10 @@ from functools import partial
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli import show
-from worker.cli.clients import CliClients, describe_error
-from worker.cli.errors import CommandError, print_stderr
-from worker.cli.reads import in_batches
+from worker.cli.cluster.clients import CliClients, describe_error
+from worker.cli.cluster.reads import in_batches
+from worker.cli.output import show
+from worker.cli.output.errors import CommandError, print_stderr
 from worker.cli.restore import finalizers, installation, logins, report, statuses
 from worker.cli.restore.inventory import RestoredObjects
 from workflows.api.child import Child

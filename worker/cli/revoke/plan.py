@@ -16,9 +16,9 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from activities.lockout.owners import find_orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import describe_error
-from worker.cli.errors import CommandError
-from worker.cli.names import join_truncated, qualified_namespace
+from worker.cli.cluster.clients import describe_error
+from worker.cli.output.errors import CommandError
+from worker.cli.output.names import join_truncated, qualified_namespace
 from worker.cli.revoke.projects import Project, read_projects
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE

@@ -17,11 +17,11 @@ from rich.text import Text
 
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster
-from worker.cli import show
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients, describe_error
-from worker.cli.errors import CommandError, print_stderr, sanitize_line
-from worker.cli.names import qualified_namespace
+from worker.cli.cluster.clients import CliClients, describe_error
+from worker.cli.output import show
+from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
+from worker.cli.output.names import qualified_namespace
 from worker.cli.revoke.plan import RevokePlan, plan_revocation, same_name_on_other_clusters
 from worker.cli.revoke.projects import Project
 from workflows.api.kinds import LEASE, MARIADB_DATABASE

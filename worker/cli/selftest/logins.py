@@ -9,8 +9,8 @@ from dataclasses import dataclass, field, replace
 
 from keystoneauth1.access import AccessInfoV3
 
-from worker.cli.errors import CommandError
 from worker.cli.keystone import login, stored_credential
+from worker.cli.output.errors import CommandError
 
 _REQUEST_SECONDS = 10
 _RETRY_SECONDS = 1

@@ -10,14 +10,15 @@ import signal
 import time
 from collections.abc import Awaitable, Callable, Sequence
 
-from worker.cli import credentials, show
+from worker.cli import credentials
 from worker.cli.act import rotate
-from worker.cli.clients import CliClients, describe_error
-from worker.cli.errors import CommandError, print_stderr, sanitize_line
+from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.keystone import config
+from worker.cli.output import show
+from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
+from worker.cli.output.show import Advice
 from worker.cli.selftest.logins import TeamLogin
 from worker.cli.selftest.team import LABEL, Team
-from worker.cli.show import Advice
 from workflows.api.meta import Model
 
 _INTERRUPTED = 130

@@ -10,13 +10,13 @@ from contextlib import asynccontextmanager
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients, describe_error
-from worker.cli.errors import CommandError, print_stderr
+from worker.cli.cluster import orders
+from worker.cli.cluster.clients import CliClients, describe_error
+from worker.cli.cluster.orders import Order
 from worker.cli.explain.remedies import Remedy, remedy
 from worker.cli.manifests.team import orders_of
-from worker.cli.orders import Order
+from worker.cli.output.errors import CommandError, print_stderr
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMENT
 from workflows.keystone import role_assignment
 from workflows.reconcile import gates

@@ -19,7 +19,7 @@ import yaml
 
 from activities.clients import text_files
 from worker.cli.arguments import SHORT_NAMES
-from worker.cli.errors import print_stderr
+from worker.cli.output.errors import print_stderr
 from workflows.api.documents import TOO_DEEP, LimitedComposer, LimitedDecoder, TooComplex
 from workflows.api.kinds import Kind
 

@@ -9,11 +9,12 @@ from dataclasses import dataclass
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli import lookup, orders, rotations, show
 from worker.cli.arguments import OrderName, Selection, WaitGoal
-from worker.cli.clients import CliClients, describe_error
-from worker.cli.errors import CommandError, print_stderr
+from worker.cli.cluster import lookup, orders, rotations
+from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.listing import selecting
+from worker.cli.output import show
+from worker.cli.output.errors import CommandError, print_stderr
 from workflows.api.kinds import Kind
 from workflows.api.meta import Model, find_condition
 from workflows.reconcile.conditions import READY

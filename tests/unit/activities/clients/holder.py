@@ -18,7 +18,7 @@ from typing import Any
 from activities.clients.kube.clusters import connect_management, connect_target
 from activities.clients.openbao.sessions import OpenBao
 from tests.support.fakes.scripted_openbao import NAME
-from worker.cli import kubeconfig
+from worker.cli.cluster import kubeconfig
 from workflows.api.openbao import OpenBaoAddress
 
 WRITES = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TMPFILE

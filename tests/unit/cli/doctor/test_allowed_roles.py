@@ -8,7 +8,7 @@ import pytest
 
 from worker.cli.doctor.check import CheckState
 from worker.cli.doctor.plane import allowed_roles
-from worker.cli.errors import CommandError
+from worker.cli.output.errors import CommandError
 from worker.cli.plane import roles
 from workflows.api.controlplane import ControlPlane
 

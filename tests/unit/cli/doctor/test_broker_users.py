@@ -14,9 +14,9 @@ from aiohttp.test_utils import TestServer as Server
 
 from tests.support.command_line import closed_port
 from tests.support.fakes.apiserver import FakeApiServer, plural_of
-from worker.cli import show
 from worker.cli.doctor.plane import planes
 from worker.cli.doctor.plane.brokers import BrokerRef
+from worker.cli.output import show
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
 from workflows.children.manifests import REVOKED, Manifests

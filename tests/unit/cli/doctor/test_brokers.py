@@ -8,8 +8,8 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer as Server
 
+from worker.cli.cluster.orders import order_of
 from worker.cli.doctor.plane import brokers
-from worker.cli.orders import order_of
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import RABBITMQ_VHOST, SECRET
 from workflows.rabbitmqvhost.cluster import MANAGEMENT_URL

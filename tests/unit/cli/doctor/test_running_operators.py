@@ -10,10 +10,10 @@ import pytest
 
 from tests.support.stories.databases import Databases
 from tests.support.stories.known import in_memory
-from worker.cli import workloads
+from worker.cli.cluster import workloads
 from worker.cli.doctor import doctor, versions
 from worker.cli.doctor.installation import management
-from worker.cli.errors import CommandError
+from worker.cli.output.errors import CommandError
 from worker.cli.restore import restore
 from worker.runtime.installation import EXTERNAL, RUN, Installation
 from workflows.api.kinds import LEASE

@@ -12,9 +12,9 @@ import pytest
 
 from activities.clients.errors import ClusterError
 from tests.support.command_line import given_options
+from worker.cli.cluster.orders import order_of
 from worker.cli.doctor.check import CheckState
 from worker.cli.doctor.orders import restarts
-from worker.cli.orders import order_of
 from workflows.reconcile.times import rfc3339
 from workflows.registry import REGISTRY
 

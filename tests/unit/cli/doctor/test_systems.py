@@ -7,10 +7,10 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from rich.console import Console
 
+from worker.cli.cluster.orders import order_of
 from worker.cli.doctor.check import Diagnosis
 from worker.cli.doctor.doctor import print_report
 from worker.cli.doctor.orders import deletions, systems
-from worker.cli.orders import order_of
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from worker.cli.act.rotate import RotationResult, exit_code
+from worker.cli.cluster.orders import Order, missed_turn, order_of
 from worker.cli.doctor.orders import waits
-from worker.cli.orders import Order, missed_turn, order_of
 from workflows.api.requests import ROTATE
 from workflows.registry import REGISTRY
 from workflows.run.state import Rotated

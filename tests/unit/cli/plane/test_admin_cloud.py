@@ -12,9 +12,9 @@ from aiohttp.test_utils import RawTestServer
 from openstack.config import loader
 
 from deploy.local.authority import authority, issue
-from worker.cli.errors import CommandError
 from worker.cli.keystone import ca_bundle as bundles
 from worker.cli.keystone import config, login, stored_credential
+from worker.cli.output.errors import CommandError
 
 pytestmark = pytest.mark.filterwarnings("ignore:Support for InfluxDB")
 AUTH = {"auth_url": "https://keystone.example.org/v3", "username": "root", "password": "s3cret", "project_name": "ops"}

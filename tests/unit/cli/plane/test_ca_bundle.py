@@ -14,8 +14,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 
 from deploy.local.authority import LOCAL_NAMES, authority, issue
 from tests.support.command_line import closed_port
-from worker.cli.errors import CommandError
 from worker.cli.keystone.ca_bundle import is_public, read_needed_certificates, read_whole_bundle
+from worker.cli.output.errors import CommandError
 
 TRUST_STORE = Path(requests.certs.where()).read_text()
 

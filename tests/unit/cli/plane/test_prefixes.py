@@ -12,8 +12,8 @@ from click.testing import CliRunner
 
 from activities.clients.kube.clusters import REGISTRATION_LABEL, Clusters
 from tests.support.fakes.apiserver import FakeApiServer
-from worker.cli import kubeconfig
 from worker.cli.__main__ import main
+from worker.cli.cluster import kubeconfig
 from worker.cli.doctor.plane import planes
 from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE, SECRET
 

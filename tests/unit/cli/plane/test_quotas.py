@@ -15,10 +15,11 @@ from activities.clients.errors import ClusterError
 from deploy.local.parts.crds import load
 from tests import ROOT
 from tests.support.fakes.apiserver import FakeApiServer
-from worker.cli import arguments, kubeconfig
+from worker.cli import arguments
 from worker.cli.__main__ import main
+from worker.cli.cluster import kubeconfig
 from worker.cli.doctor.plane import quotas as doctor
-from worker.cli.errors import CommandError
+from worker.cli.output.errors import CommandError
 from worker.cli.plane import assign, init, quotas
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KORC_SERVICE, NAMESPACE

@@ -17,7 +17,7 @@ from activities.clients.errors import ClusterError
 from deploy.local.authority import authority
 from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli.__main__ import main
-from worker.cli.clients import CliClients
+from worker.cli.cluster.clients import CliClients
 from worker.cli.keystone import config, login
 from workflows.api import probed_login
 from workflows.api.kinds import CONTROL_PLANE, LEASE, SECRET

@@ -10,7 +10,7 @@ from tests.support.stories.known import in_memory
 from tests.support.stories.story import Story, ready
 from tests.support.stories.tenants import reported
 from tests.support.things import conflict
-from worker.cli import orders
+from worker.cli.cluster import orders
 from worker.cli.doctor.orders import ready_orders
 from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
 from workflows.reconcile.order import OrderRef

@@ -11,12 +11,12 @@ from collections.abc import Sequence
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.checks import observe_lease_renewal
-from worker.cli.clients import CommandLineSettings
+from worker.cli.cluster.clients import CommandLineSettings
+from worker.cli.cluster.orders import Order
+from worker.cli.cluster.reads import in_batches
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, catch_check_errors, fail, ok, warn
 from worker.cli.doctor.installation import definitions, own_temporal, reinstall
 from worker.cli.doctor.orders import ready_orders, systems
-from worker.cli.orders import Order
-from worker.cli.reads import in_batches
 from worker.runtime import installation
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (

@@ -10,8 +10,8 @@ from temporalio.client import Client
 from temporalio.service import RPCError
 
 from activities.clients.kube.cluster import Cluster
-from worker.cli import workloads
-from worker.cli.clients import CliClients, CommandLineSettings
+from worker.cli.cluster import workloads
+from worker.cli.cluster.clients import CliClients, CommandLineSettings
 from worker.cli.doctor.check import Check, skip
 from worker.runtime.installation import Installation
 from worker.runtime.temporal import TemporalUnusable

@@ -16,11 +16,11 @@ import yaml
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import FILES
-from worker.cli.clients import CommandLineSettings
+from worker.cli.cluster.clients import CommandLineSettings
+from worker.cli.cluster.reads import in_batches
 from worker.cli.doctor.check import Check, CheckState, fail, ok, warn
 from worker.cli.doctor.installation import reinstall
 from worker.cli.doctor.installation.reinstall import ACCOUNT
-from worker.cli.reads import in_batches
 from workflows.api.kinds import Kind
 
 AREA = "rights"

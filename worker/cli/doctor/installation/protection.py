@@ -11,9 +11,9 @@ from collections.abc import Sequence
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from worker.cli.arguments import MANAGEMENT
+from worker.cli.cluster.orders import Order
 from worker.cli.doctor.check import Check, ok, skip, warn
 from worker.cli.doctor.installation.management import AREA
-from worker.cli.orders import Order
 from workflows.api.kinds import Kind
 from workflows.api.protection import DELETION_PROTECTION, is_protected
 

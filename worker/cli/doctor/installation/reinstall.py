@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
-from worker.cli.clients import CommandLineSettings
+from worker.cli.cluster.clients import CommandLineSettings
 from workflows.api.kinds import Kind
 from workflows.reconcile.settings import install_command
 

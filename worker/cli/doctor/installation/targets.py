@@ -14,12 +14,12 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
-from worker.cli import orders
+from worker.cli.cluster import orders
+from worker.cli.cluster.orders import OrderList
+from worker.cli.cluster.reads import in_batches, list_control_planes
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, catch_check_errors, fail, ok, warn
 from worker.cli.doctor.installation import management, permissions
-from worker.cli.orders import OrderList
-from worker.cli.reads import in_batches, list_control_planes
 from worker.runtime.installation import Installation
 from workflows.api.controlplane import ControlPlane
 from workflows.declaration.kind import DeclaredKinds

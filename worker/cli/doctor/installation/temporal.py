@@ -18,11 +18,11 @@ from temporalio.service import RPCError, RPCStatusCode
 
 from activities.clients.encryption import CannotOpen
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CommandLineSettings
+from worker.cli.cluster.clients import CommandLineSettings
+from worker.cli.cluster.orders import TARGETS, Order, OrderList, age, missed_turn
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.explain import runs
-from worker.cli.orders import TARGETS, Order, OrderList, age, missed_turn
 from worker.runtime import failing_runs, temporal
 from worker.runtime.temporal import TemporalUnusable
 from workflows.api.kinds import CONTROL_PLANE

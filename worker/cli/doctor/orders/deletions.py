@@ -8,10 +8,10 @@ from datetime import UTC, datetime, timedelta
 from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.clusters import Clusters
+from worker.cli.cluster.orders import Order, OrderList, age
+from worker.cli.cluster.reads import in_batches
 from worker.cli.doctor.check import Check, fail, ok, warn
-from worker.cli.names import join_truncated, qualified_namespace
-from worker.cli.orders import Order, OrderList, age
-from worker.cli.reads import in_batches
+from worker.cli.output.names import join_truncated, qualified_namespace
 from workflows.api.requests import RESYNC_REQUESTED
 from workflows.declaration.kind import DeclaredKinds
 from workflows.reconcile.conditions import PAUSED

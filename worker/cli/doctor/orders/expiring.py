@@ -8,10 +8,10 @@ from datetime import UTC, datetime
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
+from worker.cli.cluster.orders import Order
+from worker.cli.cluster.rotations import describe_expiry, expiry_of_order
 from worker.cli.doctor.check import Check, warn
-from worker.cli.names import join_truncated
-from worker.cli.orders import Order
-from worker.cli.rotations import describe_expiry, expiry_of_order
+from worker.cli.output.names import join_truncated
 from workflows.api.kinds import LEASE
 from workflows.api.lockout import LABELS, Lockout
 from workflows.declaration.kind import DeclaredKinds

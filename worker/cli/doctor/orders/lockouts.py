@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from activities.clients.kube.cluster import Cluster
+from worker.cli.cluster.orders import age
 from worker.cli.doctor.check import Check, ok, warn
-from worker.cli.names import join_truncated, qualified_namespace
-from worker.cli.orders import age
+from worker.cli.output.names import join_truncated, qualified_namespace
 from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.api.lockout import LABELS, Lockout, LockoutPhase
 

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from os_service_types import ServiceTypes
 
 from activities.clients.kube.cluster import Cluster
+from worker.cli.cluster.orders import Order
 from worker.cli.doctor.check import Check, warn
-from worker.cli.orders import Order
 from workflows.api.child import Child
 from workflows.api.controlplane import PLANE_TYPES
 from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY, KEYSTONE_SERVICE, KORC_SERVICE

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from activities.clients.errors import ClusterError
-from worker.cli.clients import CliClients
+from worker.cli.cluster.clients import CliClients
+from worker.cli.cluster.orders import Order
+from worker.cli.cluster.reads import in_batches
 from worker.cli.consumers import stale
 from worker.cli.doctor.check import Check, ok, skip, warn
-from worker.cli.orders import Order
-from worker.cli.reads import in_batches
 
 AREA = "workloads"
 

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
+from worker.cli.cluster.orders import Order
 from worker.cli.doctor.check import Check, CheckState, fail, warn
 from worker.cli.doctor.orders.waits import is_frozen
-from worker.cli.names import join_truncated
-from worker.cli.orders import Order
+from worker.cli.output.names import join_truncated
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 
+from worker.cli.cluster.orders import Order, conditions_of
+from worker.cli.cluster.rotations import waits_for_rotation
 from worker.cli.doctor.check import Check, warn
 from worker.cli.explain.remedies import remedy
-from worker.cli.names import join_truncated
-from worker.cli.orders import Order, conditions_of
-from worker.cli.rotations import waits_for_rotation
+from worker.cli.output.names import join_truncated
 from workflows.api.controlplane import is_paused
 from workflows.api.kinds import CONTROL_PLANE, KORC_GROUP
 from workflows.declaration.kind import DeclaredKinds, OrderKind

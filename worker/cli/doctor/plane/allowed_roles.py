@@ -6,8 +6,8 @@ from shlex import quote
 
 from worker.cli.doctor.check import Check, warn
 from worker.cli.doctor.plane.stores import AREA
-from worker.cli.names import qualified_namespace
-from worker.cli.privileged_roles import is_privileged
+from worker.cli.keystone.privileged_roles import is_privileged
+from worker.cli.output.names import qualified_namespace
 from workflows.api.controlplane import ControlPlane
 from workflows.api.prefixes import is_prefix
 

@@ -12,7 +12,7 @@ from worker.cli.doctor.check import Check, ok, skip, warn
 from worker.cli.doctor.plane import brokers
 from worker.cli.doctor.plane.brokers import BrokerRef, Unreachable
 from worker.cli.doctor.plane.stores import AREA
-from worker.cli.names import join_truncated
+from worker.cli.output.names import join_truncated
 
 
 async def checks(management: Cluster, ref: BrokerRef) -> list[Check]:

@@ -22,7 +22,7 @@ from worker.cli.doctor.check import Check, ok, skip, warn
 from worker.cli.doctor.plane import brokers
 from worker.cli.doctor.plane.brokers import BrokerRef, Unreachable
 from worker.cli.doctor.plane.stores import AREA
-from worker.cli.names import join_truncated
+from worker.cli.output.names import join_truncated
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, Kind

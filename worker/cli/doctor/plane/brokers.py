@@ -15,9 +15,9 @@ from urllib.parse import urlsplit
 from activities.clients import rabbitmq
 from activities.clients.kube.cluster import Cluster
 from activities.kinds.rabbitmqvhost import broker
+from worker.cli.cluster.orders import Order
 from worker.cli.doctor.check import Check, fail, ok, skip
 from worker.cli.doctor.plane.stores import AREA
-from worker.cli.orders import Order
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import RABBITMQ_VHOST
 

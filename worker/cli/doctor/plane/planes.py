@@ -16,16 +16,16 @@ from contextlib import closing, suppress
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
-from worker.cli import prefixes
-from worker.cli.clients import describe_error, is_forbidden
+from worker.cli.cluster import prefixes
+from worker.cli.cluster.clients import describe_error, is_forbidden
+from worker.cli.cluster.orders import Order
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, catch_check_errors, fail, ok, skip, warn
 from worker.cli.doctor.orders import systems
 from worker.cli.doctor.plane import allowed_roles, broker_nodes, broker_users, brokers, quotas, spelling, stores
 from worker.cli.doctor.plane.stores import AREA, not_ready
-from worker.cli.errors import CommandError
 from worker.cli.keystone import ca_bundle, login, stored_credential
-from worker.cli.names import join_truncated, qualified_namespace
-from worker.cli.orders import Order
+from worker.cli.output.errors import CommandError
+from worker.cli.output.names import join_truncated, qualified_namespace
 from workflows.api import probed_login
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane
 from workflows.api.kinds import CERTIFICATE, CONTROL_PLANE, KORC_DOMAIN, MARIADB, SECRET

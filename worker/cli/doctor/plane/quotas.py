@@ -12,7 +12,7 @@ from activities.clients.kube.cluster import Object
 from worker.cli.arguments import QUOTA_SERVICES, Quota, similar_quota_service
 from worker.cli.doctor.check import Check, fail, warn
 from worker.cli.doctor.plane.stores import AREA
-from worker.cli.names import join_truncated, qualified_namespace
+from worker.cli.output.names import join_truncated, qualified_namespace
 from workflows.api.controlplane import ControlPlane
 from workflows.api.plane_spec import NamespaceAssignment
 

@@ -16,11 +16,11 @@ import aiohttp
 from activities.clients.errors import NotServed, OpenBaoError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.openbao.stores import openbao_address_or_default
+from worker.cli.cluster.orders import Order, conditions_of
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.doctor.orders import systems
-from worker.cli.names import join_truncated
-from worker.cli.orders import Order, conditions_of
+from worker.cli.output.names import join_truncated
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import SECRET_STORE, STORE_KINDS
 from workflows.api.meta import find_condition

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from activities.clients.kube.cluster import Object
-from worker.cli.orders import Order, format_time_with_distance
+from worker.cli.cluster.orders import Order, format_time_with_distance
 from workflows.api.meta import Model
 from workflows.api.requests import ROTATE, ROTATE_NOW
 

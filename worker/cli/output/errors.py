@@ -9,8 +9,8 @@ from collections.abc import Sequence
 
 import click
 
-from worker.cli.response_bodies import simplify_bodies
-from worker.cli.suggestions import with_cluster_options
+from worker.cli.output.response_bodies import simplify_bodies
+from worker.cli.output.suggestions import with_cluster_options
 
 
 class CommandError(click.ClickException):

@@ -9,10 +9,10 @@ from contextlib import suppress
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import UnregisteredCluster
-from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import CliClients, is_forbidden
-from worker.cli.errors import CommandError
+from worker.cli.cluster import orders
+from worker.cli.cluster.clients import CliClients, is_forbidden
+from worker.cli.output.errors import CommandError
 from workflows.reconcile.order import OrderRef
 
 _SEARCH_SECONDS = 3.0

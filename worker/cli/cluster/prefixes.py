@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster, namespaces_of
-from worker.cli.names import join_truncated, qualified_namespace
+from worker.cli.output.names import join_truncated, qualified_namespace
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import NAMESPACE
 from workflows.api.prefixes import matching_entry_names

@@ -17,8 +17,8 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, UnregisteredCluster, namespaces_of
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.clients import describe_error, is_forbidden
-from worker.cli.errors import CommandError, sanitize_line
+from worker.cli.cluster.clients import describe_error, is_forbidden
+from worker.cli.output.errors import CommandError, sanitize_line
 from workflows.api.controlplane import NOT_REPORTED
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER, Kind
 from workflows.api.meta import Condition, Meta, Model, find_condition

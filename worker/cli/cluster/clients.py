@@ -23,9 +23,10 @@ from typing import TYPE_CHECKING, Self
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
-from worker.cli import arguments, cluster_errors
-from worker.cli import kubeconfig as kubeconfigs
-from worker.cli.errors import CommandError
+from worker.cli import arguments
+from worker.cli.cluster import cluster_errors
+from worker.cli.cluster import kubeconfig as kubeconfigs
+from worker.cli.output.errors import CommandError
 from worker.runtime.start import importing
 from worker.settings import WorkerSettings, load
 from workflows.api.kinds import Kind

@@ -18,8 +18,8 @@ from pydantic import BaseModel, PlainSerializer
 from rich.console import Console
 from rich.text import Text
 
-from worker.cli.errors import sanitize_line
-from worker.cli.suggestions import with_cluster_options
+from worker.cli.output.errors import sanitize_line
+from worker.cli.output.suggestions import with_cluster_options
 
 Advice = Annotated[str, PlainSerializer(with_cluster_options)]
 """A field that may suggest a command, which needs --kubeconfig and --context in JSON and YAML output too."""

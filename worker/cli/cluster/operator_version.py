@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-from worker.cli import kubeconfig as kubeconfigs
-from worker.cli.clients import describe_error, is_forbidden
-from worker.cli.errors import CommandError
+from worker.cli.cluster import kubeconfig as kubeconfigs
+from worker.cli.cluster.clients import describe_error, is_forbidden
+from worker.cli.output.errors import CommandError
 from worker.runtime import installation
 
 _SECONDS = 2

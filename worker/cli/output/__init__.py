@@ -1,0 +1,1 @@
+"""Formats and prints results, warnings and errors."""
