@@ -24,6 +24,7 @@ from deploy.local.part import Stack
 from deploy.local.parts import temporal
 from tests import ROOT
 from worker.cli import verbs
+from worker.cli.__main__ import main
 
 
 @dataclass(frozen=True)
@@ -98,4 +99,5 @@ def failed(said: Output) -> list[str]:
 
 def given_options(*options: str) -> click.Context:
     """Returns a context manager in which the CLI prints as if it had been started with these cluster options."""
-    return click.Command("any", params=list(verbs.CLUSTER)).make_context("any", list(options))
+    parent = main.make_context("c5c3-orders", ["version"])
+    return click.Command("any", params=list(verbs.CLUSTER)).make_context("any", list(options), parent)

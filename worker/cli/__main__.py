@@ -332,7 +332,7 @@ _OTHERS = (
 main = MainGroup(
     PROGRAM,
     {
-        "For tenants": _FOR_TENANTS,
+        verbs.TENANTS: _FOR_TENANTS,
         "For platform teams": _FOR_PLATFORM_TEAMS,
         "Operator components": _PROGRAMS,
         "Other": _OTHERS,

@@ -18,6 +18,7 @@ from worker.cli.output import errors, suggestions
 from worker.runtime.imports import importing
 from workflows.api.kinds import Kind
 
+TENANTS = "For tenants"
 _OF_KUBECTL = ("apply", "create", "delete", "edit", "patch")
 _GROUPS = ("plane", "new", "openbao")
 """The commands that have subcommands."""
@@ -64,6 +65,9 @@ class MainGroup(OrderedGroup):
             _write_commands(formatter, title, commands)
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
+        # `openbao` passes its arguments on, and only its steps that start with `setup` accept the cluster options.
+        names = [name for name, each in self.commands.items() if _accepts_cluster_options(each)]
+        suggestions.remember_commands([*names, "openbao setup"], [str(each.name) for each in self._sections[TENANTS]])
         # Detect JSON output (`-o json`, `-ojson`, `-Ao json`, `--output=json`) here, because a usage error can occur
         # before click has parsed that option.
         ctx.meta["json"] = bool(re.search(r" (-[Aw]*o[ =]?|--output[ =])json ", f" {' '.join(args)} "))
@@ -93,6 +97,10 @@ class MainGroup(OrderedGroup):
             ctx.exit(errors.report(error, as_json=ctx.meta["json"]))
         except KeyboardInterrupt:
             ctx.exit(130)
+
+
+def _accepts_cluster_options(command: click.Command) -> bool:
+    return isinstance(command, click.Group) or set(CLUSTER) <= set(command.params)
 
 
 def _move_command_first(args: list[str]) -> list[str]:

@@ -4,16 +4,22 @@ from __future__ import annotations
 
 import re
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
-from activities.clients.errors import NotServed
+from activities.clients.errors import ClusterError, NotServed
 from tests.support.command_line import given_options
+from worker.cli.cluster import prefixes
 from worker.cli.cluster.clients import settings
-from worker.cli.doctor.installation import management, permissions
+from worker.cli.cluster.orders import order_of
+from worker.cli.consumers import stale
+from worker.cli.doctor.installation import management, own_temporal, permissions
+from worker.cli.doctor.orders import deletions
 from worker.cli.doctor.plane import stores
 from worker.cli.explain.remedies import chapters
 from worker.cli.output.errors import sanitize_line
+from worker.runtime.installation import Installation
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_USER, KORC_PROJECT, SECRET
 from workflows.api.orders.keystoneservice import KeystoneServiceSpec
@@ -21,6 +27,7 @@ from workflows.controlplane import database
 from workflows.keystone import recreate
 from workflows.reconcile.ownership import describe_foreign_child
 
+FORBIDDEN = ClusterError("listing", 403, "Forbidden", "")
 CATALOG = {"catalog": {"serviceType": "dns"}}
 ACCOUNT = {"account": {"project": {"name": "billing", "create": True}}}
 
@@ -123,17 +130,42 @@ def test_deleting_a_foreign_object_is_suggested_only_if_it_manages_nothing(kind,
         "Run `c5c3-orders% openbao setup-eso-tenant a --url U --kubeconfig FILE`.",
         "kubectl% -n ops exec deployment/c5c3-orders -- c5c3-orders doctor",
         "c5c3-orders openbao setup-database-tenant a cp --context prod",
-        "run on cluster edge: kubectl create namespace a && kubectl delete namespace a",
-        "run `kubectl get namespaces` on cluster edge",
-        "run `c5c3-orders doctor` in a worker pod",
-        "run `c5c3-orders doctor` with that permission, or in a worker pod",
-        "the server of `c5c3-orders run` is down, so start `c5c3-orders% run` again",
+        "the server of `c5c3-orders run` is down",
         "If c5c3-orders manages it, start `c5c3-orders worker`",
     ],
 )
 def test_context_is_added_once_and_only_to_commands_for_the_same_cluster(text):
     with given_options("--context=prod"):
         assert sanitize_line(sanitize_line(text.replace("%", ""))) == text.replace("%", " --context=prod")
+
+
+@pytest.mark.parametrize("cluster", ["", "edge"])
+async def test_kubectl_commands_for_a_target_cluster_get_no_context(cluster):
+    order = order_of(KEYSTONE_USER, cluster or "management", {"metadata": {"namespace": "a", "name": "b"}})
+    clusters = SimpleNamespace(get=AsyncMock(side_effect=FORBIDDEN))
+    with given_options("--context=prod"):
+        (check,) = deletions.force_deleted({("a", cluster): [order]})
+        hint = await prefixes._existing_namespaces(clusters, None, "pr-*", cluster)
+        printed = sanitize_line(check.remedy), check.model_dump()["remedy"], sanitize_line(hint)
+    assert [text.count("kubectl --context=prod") for text in printed] == ([0, 0, 0] if cluster else [3, 3, 1])
+
+
+async def test_commands_for_another_machine_or_kubeconfig_get_no_context():
+    forbidding = SimpleNamespace(create=AsyncMock(side_effect=FORBIDDEN))
+    with given_options("--context=prod"):
+        (unchecked,) = await permissions.checks(forbidding, settings(), "", "admin")
+        on_laptop = own_temporal.report_unreachable(Installation(login="admin"), "ops")
+        for text in (unchecked.remedy, on_laptop.text, stale.skipped_on(["edge"])):
+            assert re.search("`c5c3-orders (doctor|explain)`", sanitize_line(f"-> {text}"))
+        in_pod = own_temporal.report_unreachable(Installation(), "ops")
+        assert "kubectl --context=prod -n ops exec" in sanitize_line(in_pod.text)
+
+
+async def test_advice_to_start_the_operator_has_the_context(monkeypatch):
+    monkeypatch.setattr(management, "observe_lease_renewal", AsyncMock(return_value=("", False)))
+    with given_options("--context=prod"):
+        (check,) = await management._check_watcher(SimpleNamespace(get=AsyncMock(return_value=None)), "ops")
+        assert sanitize_line(check.remedy).endswith("start `c5c3-orders --context=prod run`")
 
 
 def test_kubeconfig_from_the_environment_is_repeated_only_for_kubectl(monkeypatch):

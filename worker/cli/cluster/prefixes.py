@@ -7,6 +7,7 @@ from contextlib import suppress
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster, namespaces_of
 from worker.cli.output.names import join_truncated, qualified_namespace
+from worker.cli.output.suggestions import runs_elsewhere
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import NAMESPACE
 from workflows.api.prefixes import matching_entry_names
@@ -44,8 +45,8 @@ async def _existing_namespaces(clusters: Clusters, plane: ControlPlane, prefix: 
         listed = await (await clusters.get(cluster)).list(NAMESPACE, metadata_only=True)
     except (ClusterError, BadKubeconfig, UnregisteredCluster):
         # This is normal for a target cluster, whose registration has no permission to list namespaces.
-        where = f"cluster {cluster}" if cluster else "the management cluster"
-        return f"To see which existing namespaces match {subject}, run `kubectl get namespaces` on {where}"
+        advice = f"To see which existing namespaces match {subject}, run `kubectl get namespaces`"
+        return runs_elsewhere(f"{advice} on cluster {cluster}") if cluster else f"{advice} on the management cluster"
     matches = []
     for name in sorted(namespace["metadata"]["name"] for namespace in listed["items"]):
         if prefix in matching_entry_names(name, plane.namespace) and (entry := plane.assignment(name, cluster)):

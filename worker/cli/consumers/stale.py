@@ -18,6 +18,7 @@ from worker.cli.consumers import pods, replacement
 from worker.cli.consumers.pods import Consumer, Owner
 from worker.cli.output.names import join_truncated
 from worker.cli.output.show import Advice
+from worker.cli.output.suggestions import runs_elsewhere
 from workflows.api.kinds import SECRET
 from workflows.api.meta import Model
 from workflows.api.secret import secret_name
@@ -65,7 +66,7 @@ def skipped_namespaces_message(namespaces: Sequence[str], error: ClusterError) -
 
 
 def skipped_on(targets: Sequence[str]) -> str:
-    return (
+    return runs_elsewhere(
         f"{_SKIPPED} on {join_truncated(targets)}: use `c5c3-orders explain` with your own kubeconfig for that cluster"
     )
 

@@ -17,6 +17,7 @@ from worker.cli.cluster.reads import in_batches
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, catch_check_errors, fail, ok, warn
 from worker.cli.doctor.installation import definitions, own_temporal, reinstall
 from worker.cli.doctor.orders import ready_orders, systems
+from worker.cli.output.suggestions import run_command
 from worker.runtime import installation
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
@@ -144,9 +145,9 @@ async def _check_watcher(cluster: Cluster, namespace: str) -> list[Check]:
     named = await installation.read(cluster, namespace)
     remedy = "start `c5c3-orders watcher`; a watcher with C5C3_LEADER_ELECTION=false holds no Lease"
     if named is None:
-        remedy += ". If you have no external Temporal, start `c5c3-orders run`"
+        remedy += f". If you have no external Temporal, start `{run_command()}`"
     elif named.is_run:
-        remedy = "start `c5c3-orders run` again, or check the logs of its pod"
+        remedy = f"start `{run_command()}` again, or check the logs of its pod"
     elif await own_temporal.needs_take_over(cluster, namespace, named):
         remedy = own_temporal.TAKE_OVER
     if not holder:

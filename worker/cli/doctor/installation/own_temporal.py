@@ -13,6 +13,7 @@ from activities.clients.kube.cluster import Cluster
 from worker.cli.cluster import workloads
 from worker.cli.cluster.clients import CliClients, CommandLineSettings
 from worker.cli.doctor.check import Check, skip
+from worker.cli.output.suggestions import runs_elsewhere
 from worker.runtime.installation import Installation
 from worker.runtime.temporal import TemporalUnusable
 from worker.settings import TEMPORAL_LOGIN
@@ -64,7 +65,7 @@ def report_unreachable(run: Installation, namespace: str) -> Check:
 
     That is no failure, because the watcher's Lease shows whether `run` is working.
     """
-    command = "run `c5c3-orders doctor` on the same machine"
+    command = runs_elsewhere("run `c5c3-orders doctor` on the same machine")
     if not run.login:
         command = f"kubectl -n {namespace} exec deployment/c5c3-orders -- c5c3-orders doctor"
     text = "the built-in Temporal server of `c5c3-orders run` is not reachable from here"

@@ -21,6 +21,7 @@ from worker.cli.cluster.reads import in_batches
 from worker.cli.doctor.check import Check, CheckState, fail, ok, warn
 from worker.cli.doctor.installation import reinstall
 from worker.cli.doctor.installation.reinstall import ACCOUNT
+from worker.cli.output.suggestions import runs_elsewhere
 from workflows.api.kinds import Kind
 
 AREA = "rights"
@@ -224,7 +225,7 @@ async def check_permissions(
         if error.status != 403:
             raise
         ask = "run `c5c3-orders doctor` with permission to create subjectaccessreviews, or in a worker pod"
-        return [warn(area, f"you are not allowed to check the permissions of {whose}", ask)]
+        return [warn(area, f"you are not allowed to check the permissions of {whose}", runs_elsewhere(ask))]
     denied = [right for right, allowed in zip(rights, answers, strict=True) if not allowed]
     if not denied:
         return [ok(area, f"{whose} has all {len(rights)} permissions in {manifest}")]

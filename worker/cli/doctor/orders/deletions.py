@@ -12,6 +12,7 @@ from worker.cli.cluster.orders import Order, OrderList, age
 from worker.cli.cluster.reads import in_batches
 from worker.cli.doctor.check import Check, fail, ok, warn
 from worker.cli.output.names import join_truncated, qualified_namespace
+from worker.cli.output.suggestions import runs_elsewhere
 from workflows.api.requests import RESYNC_REQUESTED
 from workflows.declaration.kind import DeclaredKinds
 from workflows.reconcile.conditions import PAUSED
@@ -78,7 +79,7 @@ def force_deleted(places: Places) -> list[Check]:
             f' kubectl -n {namespace} annotate c5c3 --all --overwrite {RESYNC_REQUESTED}="$(date +%s)" &&'
             f" kubectl delete namespace {namespace}"
         )
-        checks.append(fail(AREA, text, remedy))
+        checks.append(fail(AREA, text, runs_elsewhere(remedy) if cluster else remedy))
     return checks
 
 

@@ -21,6 +21,7 @@ from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.doctor.orders import systems
 from worker.cli.output.names import join_truncated
+from worker.cli.output.suggestions import runs_elsewhere
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import SECRET_STORE, STORE_KINDS
 from workflows.api.meta import find_condition
@@ -165,7 +166,9 @@ async def health(server: str) -> list[Check]:
             f"OpenBao at {where} is unreachable from here ({type(error).__name__}); the secret store's status"
             " shows whether the cluster can reach it"
         )
-        return [warn(AREA, text, "run `c5c3-orders doctor` in a worker pod, where that hostname resolves")]
+        return [
+            warn(AREA, text, runs_elsewhere("run `c5c3-orders doctor` in a worker pod, where that hostname resolves"))
+        ]
     except (aiohttp.ClientError, OSError) as error:
         return [_report_closed_connection(server, error)]
     if status == 503 and '"sealed"' not in body:
