@@ -130,10 +130,8 @@ class CredentialStatus(Model):
         return Lifetime(expires_at=expires_at, replace_at=replace_at)
 
 
-def live_credential_id(status: Mapping[str, Any]) -> str | None:
-    """Returns the Keystone id of the live application credential in an order's status, or None if it has none."""
+def application_credential_of(status: Mapping[str, Any]) -> CredentialStatus:
+    """Reads the application credential from an order's status. Its fields are None if the order has none."""
     # A KeystoneService has these fields below `account`. A KeystoneApplicationCredential has them at the top.
     account = status.get("account") or {}
-    fields = account.get("applicationCredential") or status
-    credential_id: str | None = fields.get("credentialID")
-    return credential_id
+    return CredentialStatus.model_validate(account.get("applicationCredential") or status)

@@ -30,6 +30,8 @@ from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Verdict, not_ready
 
 DELIVERY_READY = secret.DELIVERY_READY
+SOURCE = "source"
+"""The name of the source Secret, after the order's prefix."""
 
 DELIVERED = "Delivered"
 BACKUP_NOT_SYNCED = "BackupNotSynced"
@@ -86,7 +88,7 @@ class Delivery:
 
     @property
     def source(self) -> Body:
-        return self.children.child(SECRET, "source")
+        return self.children.child(SECRET, SOURCE)
 
     @property
     def delivered(self) -> Body:
@@ -103,7 +105,7 @@ class Delivery:
         plane = self.children.plane
         folder = self.children.marks.prefix.removesuffix("-")
         remote_key = self.layout.path.format(namespace=plane.namespace, order=folder)
-        spec = push_spec(plane, self.children.name("source"), remote_key)
+        spec = push_spec(plane, self.children.name(SOURCE), remote_key)
         return {**self.children.child(PUSH_SECRET, "backup", annotations), "spec": spec}
 
 

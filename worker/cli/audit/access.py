@@ -11,7 +11,7 @@ from worker.cli.keystone import login
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
-from workflows.api.rotation import live_credential_id
+from workflows.api.rotation import application_credential_of
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
 
@@ -143,7 +143,7 @@ def _check_ordered_credentials(
                 remedy = f"Its deletion has not finished: c5c3-orders explain {owned.ref.workflow_id}"
                 yield not_revoked_finding(owned, f"{named} still exists in Keystone", remedy)
             continue
-        live = live_credential_id(owned.order.status)
+        live = application_credential_of(owned.order.status).id
         # Report only the current credential as missing, because previous ones are no longer needed.
         if not exists and child.status.id == live:
             remedy = f"c5c3-orders rotate --now {owned.ref.workflow_id}"

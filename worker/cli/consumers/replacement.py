@@ -7,8 +7,9 @@ from datetime import UTC, datetime
 
 from worker.cli.cluster.orders import Order, format_time_with_distance
 from worker.cli.cluster.rotations import credential_of
+from workflows.api.kinds import MARIADB_DATABASE, RABBITMQ_VHOST
 from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, users_from_status
-from workflows.api.rotation import CredentialStatus, Schedule
+from workflows.api.rotation import Schedule, application_credential_of
 from workflows.declaration.kind import OrderKind
 from workflows.reconcile.times import parse_rfc3339
 
@@ -27,7 +28,7 @@ _WHILE_CONNECTED = "a scheduled rotation keeps it until its last connection clos
 
 def replaced_at(order: Order) -> datetime | None:
     """Returns when the order's credential was last replaced, or None if it has no credential."""
-    application = _application_credential(order)
+    application = application_credential_of(order.status)
     account = order.spec.get("account")
     if account and application.previous_delete_at and not application.id:
         # The service switched from an application credential back to its password when the grace period started.
@@ -42,24 +43,28 @@ def replaced_at(order: Order) -> datetime | None:
 
 def deadline(order: Order, kind: OrderKind, started: datetime) -> Deadline:
     """Returns the deadline of the replaced credential that a container received at `started`."""
-    if issued := parse_rfc3339(order.status.get("credentialsRefreshedAt") or ""):
-        return _lease_deadline(order, kind, issued, started)
+    if order.kind == MARIADB_DATABASE.kind:
+        return _lease_deadline(order, kind, started)
+    if order.kind == RABBITMQ_VHOST.kind:
+        return _broker_user_deadline(order)
+    # For a password, `previous_delete_at` is None, because passwords have no grace period.
+    return _deadline_at(application_credential_of(order.status).previous_delete_at)
+
+
+def _broker_user_deadline(order: Order) -> Deadline:
     if grace_ends := users_from_status(order.status).previous_delete_at:
-        return Deadline(
-            grace_ends,
-            f"can stop working at {format_time_with_distance(grace_ends)} or earlier, but {_WHILE_CONNECTED}",
-        )
+        when = format_time_with_distance(grace_ends)
+        return Deadline(grace_ends, f"can stop working at {when} or earlier, but {_WHILE_CONNECTED}")
     if order.status.get(CONNECTED_USERS):
         return Deadline(None, f"is past its grace period, but {_WHILE_CONNECTED}")
-    # For a password, `previous_delete_at` is None, because passwords have no grace period.
-    return _deadline_at(_application_credential(order).previous_delete_at)
+    return _ENDED
 
 
-def _lease_deadline(order: Order, kind: OrderKind, issued: datetime, started: datetime) -> Deadline:
+def _lease_deadline(order: Order, kind: OrderKind, started: datetime) -> Deadline:
     """A database credential has a fixed lifetime, which began at an unknown time before the container started."""
     lifetime = kind.lifetime(order.spec, order.status) if kind.lifetime else None
     assert lifetime is not None, "every issued database credential expires"
-    duration = lifetime.expires_at - issued
+    duration = lifetime.expires_at - datetime.fromisoformat(order.status["credentialsRefreshedAt"])
     revoked_up_to = parse_rfc3339(order.status.get("credentialsRevokedUpTo") or "")
     if revoked_up_to and started <= revoked_up_to:
         return _ENDED
@@ -76,8 +81,3 @@ def _deadline_at(time: datetime | None, remark: str = "") -> Deadline:
     if time is None or time <= datetime.now(UTC):
         return _ENDED
     return Deadline(time, f"stops working by {format_time_with_distance(time)}{remark}")
-
-
-def _application_credential(order: Order) -> CredentialStatus:
-    account = order.status.get("account") or {}
-    return CredentialStatus.model_validate(account.get("applicationCredential") or order.status)

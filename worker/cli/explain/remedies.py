@@ -11,6 +11,7 @@ from importlib import resources
 import yaml
 
 from worker.cli import FILES
+from worker.cli.output.names import qualified_namespace
 from workflows.delivery.secret import POLICY_ADVICE
 from workflows.reconcile.order import OrderRef
 
@@ -45,11 +46,8 @@ class Remedy:
 
     def for_order(self, ref: OrderRef, plane: str = "") -> str:
         """Returns `help` with this order's names. `plane` is NAMESPACE/NAME, or empty if it is unknown."""
-        values = {
-            "order": ref.workflow_id,
-            "namespace": ref.namespace,
-            "place": f"{ref.namespace}@{ref.cluster}" if ref.cluster else ref.namespace,
-        }
+        place = qualified_namespace(ref.namespace, ref.cluster)
+        values = {"order": ref.workflow_id, "namespace": ref.namespace, "place": place}
         if plane:
             values["plane"] = plane
             values["plane_namespace"] = plane.partition("/")[0]

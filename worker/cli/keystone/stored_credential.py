@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 from base64 import b64decode
 from collections.abc import AsyncIterator, Iterator, Mapping
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, closing, contextmanager
 from dataclasses import replace
 from tempfile import NamedTemporaryFile
 
 import yaml
+from keystoneauth1.session import Session
 
 from activities.clients.kube.cluster import Cluster
-from worker.cli.keystone import config
+from worker.cli.keystone import config, login
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.output.errors import CommandError
 from workflows.api import probed_login
@@ -19,6 +21,8 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.documents import LimitedLoader, TooComplex
 from workflows.api.kinds import LEASE, SECRET
 from workflows.logins.clouds import CACERT, DOCUMENT
+
+_LOGIN_SECONDS = 5
 
 
 async def record_of(management: Cluster, plane: ControlPlane) -> probed_login.ProbedLogin | None:
@@ -37,6 +41,20 @@ async def korcs_cloud(management: Cluster, plane: ControlPlane) -> AsyncIterator
         raise CommandError(f"the admin credential Secret {name} does not exist. The audit can use --os-cloud instead")
     with cloud_in(secret.get("data") or {}, plane.cloud_name) as cloud:
         yield cloud
+
+
+@asynccontextmanager
+async def admin_session(management: Cluster, plane: ControlPlane) -> AsyncIterator[tuple[Session, str]]:
+    """Logs in as K-ORC does for the plane. Yields the session and Keystone's address."""
+    if not plane.admin_credential_ready:
+        # Do not log in: Keystone may be rejecting the credential, and another attempt could lock the admin account.
+        raise CommandError("the ControlPlane's admin credential is not ready")
+    if record := await record_of(management, plane):
+        plane = probed_login.with_verified_credential(plane, record)
+    async with korcs_cloud(management, plane) as cloud:
+        session, _ = await asyncio.to_thread(login.connect, cloud, _LOGIN_SECONDS)
+        with closing(session.session):
+            yield session, cloud.auth_url
 
 
 @contextmanager

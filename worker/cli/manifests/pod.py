@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 from activities.clients.kube.cluster import Object
 from worker.cli.manifests.service import Service, orders
 from worker.cli.manifests.service_types import type_of_project
+from workflows.api.orders.mariadbdatabase import can_be_granted
 from workflows.api.secret import secret_name
 
 # With the Secret format `Env`, each of these keystoneauth options is delivered under the key `OS_<OPTION>`.
@@ -20,7 +21,6 @@ _APPLICATION_CREDENTIAL = ("APPLICATION_CREDENTIAL_ID", "APPLICATION_CREDENTIAL_
 _PASSWORD = ("USERNAME", "PASSWORD", "USER_DOMAIN_NAME")
 _PROJECT = ("PROJECT_NAME", "PROJECT_DOMAIN_NAME")
 _ENDPOINT = ("INTERFACE", "REGION_NAME")
-_LONGEST_SCHEMA = 64
 
 
 def warnings(service: Service) -> list[str]:
@@ -40,10 +40,10 @@ def warnings(service: Service) -> list[str]:
         found.append(f"{subject} needs RabbitMQ. Add --vhost, unless you configure messaging yourself")
     # Check only the length of the schema name, because its limit is stricter than those for order and volume names.
     for schema in (order.replace("-", "_") for order in service.database_orders):
-        if len(schema) + schema.count("_") > _LONGEST_SCHEMA:
+        if not can_be_granted(schema):
             found.append(
-                f"the schema name {schema} is too long, because MariaDB allows {_LONGEST_SCHEMA} characters and each _"
-                " counts twice. Use a shorter service name"
+                f"the schema name {schema} is too long, because MariaDB allows 64 characters and each _ counts twice."
+                " Use a shorter service name"
             )
     return found
 

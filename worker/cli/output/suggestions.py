@@ -69,8 +69,8 @@ def run_command() -> str:
 def with_cluster_options(text: str) -> str:
     """Returns the text with the recorded options in each command that lacks them."""
     if not any(advice in text for advice in _invocation().advice_for_elsewhere):
-        for program, verbs in _invocation().verbs.items():
-            text = _insert_options(text, program, verbs)
+        for program in _invocation().options:
+            text = _insert_options(text, program, _invocation().verbs[program])
     return text
 
 

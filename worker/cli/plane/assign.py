@@ -10,30 +10,25 @@ import asyncio
 import random
 import re
 import shlex
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager, closing, suppress
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
-from keystoneauth1.identity import v3
-from keystoneauth1.session import Session
 from pydantic import Field
 
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli.arguments import Assignment, ProjectName
+from worker.cli.arguments import Assignment
 from worker.cli.cluster import prefixes
 from worker.cli.cluster.clients import CliClients
 from worker.cli.commands import checked_settings, run_connected
-from worker.cli.keystone import login, stored_credential
-from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.output.names import join_truncated, qualified_namespace
 from worker.cli.plane import live, projects, quota_endpoints, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, Change, EditEffect
-from workflows.api import probed_login
 from workflows.api.controlplane import MOST_NAMESPACES, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, NAMESPACE
 from workflows.api.meta import Model
@@ -41,7 +36,6 @@ from workflows.api.prefixes import is_prefix
 from workflows.controlplane.eligibility import has_only_infrastructure
 
 _ATTEMPTS = 30
-_KEYSTONE_SECONDS = 5
 _TOO_MANY = re.compile(r"(namespaceAssignments|allowedNamespaces): Too many: \d+: must have at most (\d+) item")
 _PREFIX_REJECTED = re.compile(r'namespaceAssignments\[\d+\]\.namespace: Invalid value: "([^"]+-\*)"')
 _COBALTCORES_LIMIT = 32
@@ -116,28 +110,23 @@ async def assign(
 ) -> tuple[EditResult, list[str]]:
     before = ControlPlane.model_validate(await _read(target))
     if not any_role:
-        await _check_roles(target.management, before, entries)
+        await roles.check(target.management, before, entries)
     named = list(dict.fromkeys(project for entry in entries for project in entry.projects))
-    found = dict(zip(named, await _find_projects(target.management, before, named), strict=True))
+    found = dict(zip(named, await projects.find_all(target.management, before, named), strict=True))
     complete = [entry._replace(projects=tuple(found[project] for project in entry.projects)) for entry in entries]
 
-    def edit(consents: AssignmentEditor) -> None:
+    def edit(urls: dict[str, str], consents: AssignmentEditor) -> None:
         consents.assign(complete, catalog_entries, ids_given=all(project.id for project in named))
         consents.allow_services(allow_services)
+        consents.add_endpoints(urls)
 
     services = list(dict.fromkeys(quota.service for entry in entries for quota in entry.quotas))
     if services:
         # Try the edit first, so that a CRD without quotas stores no entry without them, and gets no advice on URLs.
-        await _apply_edit(target._replace(dry_run=True), edit)
+        await _apply_edit(target._replace(dry_run=True), partial(edit, {}))
     missing = [service for service in services if not getattr(before.spec.quota_endpoints, service)]
-    read_catalog = partial(_read_catalog, target.management, before)
-    urls = await quota_endpoints.look_up(target.management, before, missing, read_catalog)
-
-    def edit_with_urls(consents: AssignmentEditor) -> None:
-        edit(consents)
-        consents.add_endpoints(urls)
-
-    edited, plane = await _apply_edit(target, edit_with_urls)
+    urls = await quota_endpoints.look_up(target.management, before, missing)
+    edited, plane = await _apply_edit(target, partial(edit, urls))
     notes = [*await _missing_places(target, edited), *_shared_projects(AssignmentEditor.of(plane), complete)]
     after = ControlPlane.model_validate(plane)
     notes += quota_endpoints.plaintext_warnings(after, services)
@@ -251,69 +240,6 @@ async def _patch(target: _EditTarget, plane: Object, spec: Object) -> Object:
         f"nothing was changed, because the installed ControlPlane CRD limits {field} to at most {limit} entries."
         f" {remedy}"
     )
-
-
-async def _check_roles(management: Cluster, plane: ControlPlane, entries: Sequence[Assignment]) -> None:
-    """Raises CommandError if the entries add a privileged role, or a role that Keystone does not have.
-
-    Keystone is asked only about roles that none of the plane's assignments allows yet.
-    """
-    for entry in entries:
-        current = plane.entry_named(entry.namespace, entry.cluster)
-        roles.refuse_privileged(role for role in entry.roles if current is None or role not in current.allowed_roles)
-
-    listed = {role for entry in plane.spec.namespace_assignments for role in entry.allowed_roles}
-    new = [role for role in roles.role_names_in(entries) if role not in listed]
-    if not new:
-        return
-    try:
-        if await stored_credential.record_of(management, plane) is None:
-            raise CommandError("the ControlPlane has no admin credential that the operator has verified")
-        async with _keystone_session(management, plane) as (session, url):
-            await asyncio.to_thread(roles.refuse_unknown, session, url, new)
-    except roles.UnknownRole:
-        raise
-    except (CommandError, ClusterError) as error:
-        print_stderr(f"warning: the roles were not looked up in Keystone: {error}")
-
-
-async def _find_projects(management: Cluster, plane: ControlPlane, named: Sequence[ProjectName]) -> list[ProjectName]:
-    """Returns each project with its domain and id, or raises CommandError. Without Keystone, a given id is taken."""
-    if not named:
-        return []
-    wanted = [project._replace(domain=project.domain or plane.admin_domain) for project in named]
-    projects.refuse_reserved(plane, wanted)
-    try:
-        async with _keystone_session(management, plane) as (session, url):
-            return [await asyncio.to_thread(projects.find, KeystoneLister(session, url), project) for project in wanted]
-    except projects.UnknownProject:
-        raise
-    except (CommandError, ClusterError, KeystoneRequestError) as error:
-        if not all(project.id for project in wanted):
-            raise CommandError(f"cannot look up the project in Keystone, so specify --project-id: {error}") from None
-        print_stderr(f"warning: the project ID was not checked in Keystone: {error}")
-        return wanted
-
-
-async def _read_catalog(management: Cluster, plane: ControlPlane) -> quota_endpoints.Catalog:
-    """Returns the catalog in the admin's token, where Keystone has filled in the admin's project ID."""
-    async with _keystone_session(management, plane) as (session, _):
-        token = await asyncio.to_thread(cast(v3.Auth, session.auth).get_access, session)
-    return token.service_catalog.catalog or ()
-
-
-@asynccontextmanager
-async def _keystone_session(management: Cluster, plane: ControlPlane) -> AsyncIterator[tuple[Session, str]]:
-    """Logs in as K-ORC does for the plane. Yields the session and Keystone's address."""
-    if not plane.admin_credential_ready:
-        # Do not log in: Keystone may be rejecting the credential, and another attempt could lock the admin account.
-        raise CommandError("the ControlPlane's admin credential is not ready")
-    if record := await stored_credential.record_of(management, plane):
-        plane = probed_login.with_verified_credential(plane, record)
-    async with stored_credential.korcs_cloud(management, plane) as cloud:
-        session, _ = await asyncio.to_thread(login.connect, cloud, _KEYSTONE_SECONDS)
-        with closing(session.session):
-            yield session, cloud.auth_url
 
 
 def _shared_projects(consents: AssignmentEditor, entries: Sequence[Assignment]) -> list[str]:

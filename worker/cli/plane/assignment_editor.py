@@ -83,11 +83,6 @@ class AssignmentEditor:
     def assignments(self) -> list[Assignment]:
         return [Assignment(entry["namespace"], _cluster(entry), tuple(_roles(entry))) for entry in self.entries]
 
-    def applying_to(self, namespace: str, cluster: str) -> Entry | None:
-        """Returns the entry that applies to the namespace, which may be that of a prefix."""
-        names = matching_entry_names(namespace, self.namespace)
-        return next(filter(None, (self._first_matching_entry(Assignment(name, cluster, ())) for name in names)), None)
-
     def has_entry(self, assignment: Assignment) -> bool:
         return self._first_matching_entry(assignment) is not None
 
@@ -151,11 +146,8 @@ class AssignmentEditor:
         for assignment in (*_merge_assignments(whole), *_merge_assignments(in_part)):
             before = self._first_matching_entry(assignment)
             if before is None:
-                self._record_change(
-                    assignment,
-                    EditEffect.NONE,
-                    f"{self._describe_missing_entry(assignment)}{self._other_entries_remark(assignment, whole)}",
-                )
+                state = "has no entry of its own" if self._applying_to(assignment) else "is not assigned"
+                self._record_change(assignment, EditEffect.NONE, state + self._other_entries_remark(assignment, whole))
             elif assignment.has_parts:
                 entry = dict(before)
                 if set(assignment.roles) & set(_roles(before)):
@@ -179,12 +171,10 @@ class AssignmentEditor:
         """Describes each of these namespaces that has no entry of its own, but is still allowed by a prefix."""
         descriptions = []
         for assignment in _merge_assignments(unassigned):
-            entry = self.applying_to(assignment.namespace, assignment.cluster)
+            entry = self._applying_to(assignment)
             if entry and not _matches(entry, assignment):
                 subject = qualified_namespace(assignment.namespace, assignment.cluster)
-                descriptions.append(
-                    f"{subject} also matches {_qualified_namespace(entry)}, which has {_describe_permissions(entry)}"
-                )
+                descriptions.append(f"{subject} also matches {_describe_entry(entry)}")
         return descriptions
 
     def allow_services(self, namespaces: Iterable[str]) -> None:
@@ -210,6 +200,12 @@ class AssignmentEditor:
     def _first_matching_entry(self, assignment: Assignment) -> Entry | None:
         return next((entry for entry in self.entries if _matches(entry, assignment)), None)
 
+    def _applying_to(self, assignment: Assignment) -> Entry | None:
+        """Returns the entry that applies to the namespace, as `ControlPlane.assignment` does for a stored list."""
+        names = matching_entry_names(assignment.namespace, self.namespace)
+        entries = (self._first_matching_entry(assignment._replace(namespace=name)) for name in names)
+        return next(filter(None, entries), None)
+
     def _with_domain(self, groups: Iterable[GroupName]) -> set[GroupName]:
         return {GroupName(group.name, group.domain or self.domain) for group in groups}
 
@@ -217,27 +213,25 @@ class AssignmentEditor:
         unwanted = self._with_domain(others)
         return [group for group in groups if unwanted.isdisjoint(self._with_domain([group]))]
 
-    def _describe_missing_entry(self, assignment: Assignment) -> str:
-        is_allowed = self.applying_to(assignment.namespace, assignment.cluster) is not None
-        return "has no entry of its own" if is_allowed else "is not assigned"
-
     def _add(self, assignment: Assignment, entry: Entry) -> None:
         """Appends a new entry, and records what it takes away from a namespace that a prefix allowed."""
-        prefix = self.applying_to(assignment.namespace, assignment.cluster)
+        prefix = self._applying_to(assignment)
         text = f"assigned, with {_describe_permissions(entry)}"
         if prefix:
             _reject_addition_to_prefix(entry, prefix)
-            text += f"; this overrides {_qualified_namespace(prefix)}, which has {_describe_permissions(prefix)}"
+            text += f"; this overrides {_describe_entry(prefix)}"
         self.entries.append(entry)
-        self._record_change(assignment, EditEffect.ASSIGNED, text, *self._removed_permissions(prefix or {}, entry))
+        self._record_change(assignment, EditEffect.ASSIGNED, text, **self._removed_permissions(prefix or {}, entry))
 
-    def _removed_permissions(self, before: Entry, entry: Entry) -> tuple[tuple[str, ...], ...]:
-        """Returns the roles, groups, project IDs and quotas that only `before` has."""
-        roles = tuple(role for role in _roles(before) if role not in _roles(entry))
-        groups = tuple(map(str, self._groups_except(_allowed_groups(before), _allowed_groups(entry))))
+    def _removed_permissions(self, before: Entry, entry: Entry) -> dict[str, Any]:
+        """Returns the roles, groups, project IDs and quotas that only `before` has, as fields of a `Change`."""
         kept_ids = {project.id for project in _projects(entry)}
-        projects = tuple(project.id for project in _projects(before) if project.id not in kept_ids)
-        return roles, groups, projects, quotas.lost(before, entry)
+        return {
+            "removed_roles": [role for role in _roles(before) if role not in _roles(entry)],
+            "removed_groups": list(map(str, self._groups_except(_allowed_groups(before), _allowed_groups(entry)))),
+            "removed_projects": [project.id for project in _projects(before) if project.id not in kept_ids],
+            "removed_quotas": [quota.name for quota in quotas.lost(before, entry)],
+        }
 
     def _replace(self, assignment: Assignment, before: Entry, entry: Entry) -> None:
         """Puts `entry` in the place of `before`, and records the change.
@@ -252,7 +246,7 @@ class AssignmentEditor:
 
         if entry != before:
             text = f"now has {_describe_permissions(entry)}; it had {_describe_permissions(before)}{duplicates}"
-            self._record_change(assignment, EditEffect.CHANGED, text, *self._removed_permissions(before, entry))
+            self._record_change(assignment, EditEffect.CHANGED, text, **self._removed_permissions(before, entry))
         elif duplicates:
             self._record_change(assignment, EditEffect.CHANGED, f"keeps {_describe_permissions(entry)}{duplicates}")
         else:
@@ -273,26 +267,9 @@ class AssignmentEditor:
                 places.append(_qualified_namespace(entry))
         return f"; still assigned: {', '.join(dict.fromkeys(places))}" if places else ""
 
-    def _record_change(
-        self,
-        subject: Assignment,
-        effect: EditEffect,
-        text: str,
-        removed_roles: tuple[str, ...] = (),
-        removed_groups: tuple[str, ...] = (),
-        removed_projects: tuple[str, ...] = (),
-        removed_quotas: tuple[str, ...] = (),
-    ) -> None:
-        change = Change(
-            namespace=subject.namespace,
-            cluster=subject.cluster,
-            effect=effect,
-            removed_roles=removed_roles,
-            removed_groups=removed_groups,
-            removed_projects=removed_projects,
-            removed_quotas=removed_quotas,
-            message=f"{qualified_namespace(subject.namespace, subject.cluster)}: {text}",
-        )
+    def _record_change(self, subject: Assignment, effect: EditEffect, text: str, **removed: Any) -> None:
+        message = f"{qualified_namespace(subject.namespace, subject.cluster)}: {text}"
+        change = Change(namespace=subject.namespace, cluster=subject.cluster, effect=effect, message=message, **removed)
         self.changes.append(change)
 
 
@@ -371,13 +348,12 @@ def _reject_addition_to_prefix(entry: Entry, prefix: Entry) -> None:
     is_addition = _allowed_groups(entry) or _projects(entry) or entry.get("allowCatalogEntries") or entry.get("quotas")
     if is_addition and _roles(prefix) and not _roles(entry):
         words = [f"{_qualified_namespace(entry)}={','.join(_roles(prefix))}"]
-        for quota in quotas.of_entry(prefix):
-            if quota.name in quotas.lost(prefix, entry):
-                words += ["--quota", str(quota)]
+        for quota in quotas.lost(prefix, entry):
+            words += ["--quota", str(quota)]
         raise CommandError(
             f"nothing was changed, because a new entry for {_qualified_namespace(entry)} would override"
-            f" {_qualified_namespace(prefix)}, which has {_describe_permissions(prefix)}. Repeat the command with"
-            f" everything that the namespace should keep, as in {shlex.join(words)}"
+            f" {_describe_entry(prefix)}. Repeat the command with everything that the namespace should keep, as in"
+            f" {shlex.join(words)}"
         )
 
 
@@ -399,6 +375,10 @@ def _remove_project(entry: Entry, project: ProjectName) -> None:
 
 def _matches(entry: Entry, assignment: Assignment) -> bool:
     return entry["namespace"] == assignment.namespace and _cluster(entry) == assignment.cluster
+
+
+def _describe_entry(entry: Entry) -> str:
+    return f"{_qualified_namespace(entry)}, which has {_describe_permissions(entry)}"
 
 
 def _describe_permissions(entry: Entry) -> str:

@@ -9,7 +9,7 @@ import click
 from click import Argument, Option, Parameter
 
 from worker.cli import arguments, verbs
-from worker.cli.arguments import Assignment, GroupName, ProjectName, Quota
+from worker.cli.arguments import Assignment, ProjectName
 from worker.cli.plane import quotas
 
 _ENTRY = "NAMESPACE[@CLUSTER][=ROLE,...]"
@@ -91,8 +91,8 @@ def _init_plane(namespace: str | None, **given: Any) -> None:
     Like `openstack`, this command reads the admin credential from clouds.yaml, secure.yaml and the OS_* variables. It
     logs in once to test the credential. Nothing is applied.
     """
-    given["assign"] = _with_groups(given["assign"], given.pop("groups"))
-    namespace = _namespace(namespace, given)
+    given["assign"] = _with_parts(given["assign"], given)
+    namespace, given["name"] = _parse_plane_name(given["name"], namespace)
     from worker.cli.plane import init
 
     click.echo(init.manifests(namespace=namespace, **given), nl=False)
@@ -128,7 +128,7 @@ def _update(name: str, namespace: str | None, **given: Any) -> None:
         raise click.UsageError("--os-cloud needs --credential.")
     if not given["new_credential"] and given["auth_url"] is None and given["cacert"] is None:
         raise click.UsageError("Specify what to change: --credential, --auth-url URL or --cacert FILE.")
-    namespace, name = _parse_plane_name(name, namespace, given)
+    namespace, name = _parse_plane_name(name, namespace)
     from worker.cli.plane import update
 
     update.run(namespace=namespace, name=name, **given)
@@ -198,12 +198,8 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
         raise click.UsageError(f"Specify the ControlPlane, followed by {_ENTRY} or --allow-services NAMESPACE.")
     if given["catalog_entries"] is not None and not given["entries"]:
         raise click.UsageError(f"--catalog-entries and --no-catalog-entries need a {_ENTRY}.")
-    given["entries"] = _with_groups(given["entries"], given.pop("groups"))
-    given["entries"] = _with_projects(
-        given["entries"], given.pop("projects"), given.pop("project_domain"), given.pop("project_id")
-    )
-    given["entries"] = _with_quotas(given["entries"], given.pop("quotas"))
-    namespace, name = _parse_plane_name(name, namespace, given)
+    given["entries"] = _with_parts(given["entries"], given)
+    namespace, name = _parse_plane_name(name, namespace)
     from worker.cli.plane import assign
 
     assign.run(assign.assign, namespace=namespace, name=name, **given)
@@ -241,53 +237,35 @@ def _unassign(name: str, namespace: str | None, **given: Any) -> None:
     """
     if not (given["entries"] or given["withdraw_services"]):
         raise click.UsageError(f"Specify the ControlPlane, followed by {_ENTRY} or --withdraw-services NAMESPACE.")
-    given["entries"] = _with_groups(given["entries"], given.pop("groups"))
-    given["entries"] = _with_projects(given["entries"], given.pop("projects"), given.pop("project_domain"))
-    given["entries"] = _with_quotas(given["entries"], given.pop("quotas"))
-    namespace, name = _parse_plane_name(name, namespace, given)
+    given["entries"] = _with_parts(given["entries"], given)
+    namespace, name = _parse_plane_name(name, namespace)
     from worker.cli.plane import assign
 
     assign.run(assign.unassign, namespace=namespace, name=name, **given)
 
 
-def _with_groups(entries: Sequence[Assignment], groups: tuple[GroupName, ...]) -> list[Assignment]:
-    if groups and not entries:
-        raise click.UsageError(f"--group needs a {_ENTRY}.")
-    return [entry._replace(groups=groups) for entry in entries]
-
-
-def _with_projects(
-    entries: Sequence[Assignment], names: Sequence[str], domain: str | None, id_: str | None = None
-) -> list[Assignment]:
-    if names and not entries:
-        raise click.UsageError(f"--project needs a {_ENTRY}.")
+def _with_parts(entries: Sequence[Assignment], given: dict[str, Any]) -> list[Assignment]:
+    """Returns the entries with the values of --group, --project and --quota, which it removes from `given`."""
+    groups, names, limits = (given.pop(key, ()) for key in ("groups", "projects", "quotas"))
+    domain, id_ = (given.pop(key, None) or "" for key in ("project_domain", "project_id"))
+    for option, values in (("--group", groups), ("--project", names), ("--quota", limits)):
+        if values and not entries:
+            raise click.UsageError(f"{option} needs a {_ENTRY}.")
     if domain and not names:
         raise click.UsageError("--project-domain needs a --project.")
     if id_ and len(names) != 1:
         raise click.UsageError("--project-id needs exactly one --project.")
-    projects = tuple(ProjectName(name, domain or "", id_ or "") for name in names)
-    return [entry._replace(projects=projects) for entry in entries]
+    quotas.reject_contradictions(limits)
+    projects = tuple(ProjectName(name, domain, id_) for name in names)
+    return [entry._replace(groups=groups, projects=projects, quotas=limits) for entry in entries]
 
 
-def _with_quotas(entries: Sequence[Assignment], named: tuple[Quota, ...]) -> list[Assignment]:
-    if named and not entries:
-        raise click.UsageError(f"--quota needs a {_ENTRY}.")
-    quotas.reject_contradictions(named)
-    return [entry._replace(quotas=named) for entry in entries]
-
-
-def _parse_plane_name(text: str, namespace_flag: str | None, given: dict[str, Any]) -> tuple[str, str]:
+def _parse_plane_name(text: str, namespace_flag: str | None) -> tuple[str, str]:
     """Returns the namespace and the name for `[NAMESPACE/]NAME`, or for `controlplane/NAME` as kubectl prints it."""
     namespace, _, name = text.rpartition("/")
     if namespace.lower() in ("controlplane", "controlplane.c5c3.io") and namespace != namespace_flag:
         namespace = ""
     named = arguments.argument_or_flag("namespace", arguments.namespace(namespace), namespace_flag)
-    return _namespace(named, given), name
-
-
-def _namespace(named: str | None, given: dict[str, Any]) -> str:
-    from worker.cli.cluster import kubeconfig
-
-    if namespace := named or kubeconfig.namespace(given["kubeconfig"], given["context"]):
-        return namespace
+    if namespace := named or verbs.context_namespace(click.get_current_context()):
+        return namespace, name
     raise click.UsageError("No namespace specified for the ControlPlane. Add -n NAMESPACE.")

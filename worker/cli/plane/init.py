@@ -174,9 +174,8 @@ def _build_assignments(
         print_stderr(f"warning: applying this removes an entry, but {description}")
     if removed := sorted(_assignment_labels(before) - _assignment_labels(consents)):
         print_stderr(
-            f"warning: applying this can freeze the orders of {join_truncated(removed, _NAMED)},"
-            f" which the live ControlPlane"
-            " allows. Add --keep-assigned to keep these assignments"
+            f"warning: applying this can freeze the orders of {join_truncated(removed, _NAMED)}, which the live"
+            " ControlPlane allows. Add --keep-assigned to keep these assignments"
         )
     elif not (consents.entries or consents.services):
         print_stderr("warning: no namespace is assigned yet. Add --assign, or run `c5c3-orders plane assign` later")
@@ -198,9 +197,8 @@ def _assignment_labels(consents: AssignmentEditor) -> set[str]:
     Comparing the labels of two planes shows which consents one of them lacks.
     """
     places = {f"{namespace} (services)" for namespace in consents.services}
-    for entry in consents.entries:
-        cluster = (entry.get("targetClusterRef") or {}).get("name")
-        named = qualified_namespace(entry["namespace"], cluster or "")
+    for assignment, entry in zip(consents.assignments, consents.entries, strict=True):
+        named = qualified_namespace(assignment.namespace, assignment.cluster)
         places.add(named)
         if entry.get("allowedGroups"):
             places.add(f"{named} (groups)")

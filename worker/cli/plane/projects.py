@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import asyncio
+from collections.abc import Sequence
 
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster
 from worker.cli.arguments import ProjectName
-from worker.cli.keystone.lists import KeystoneLister, Row
+from worker.cli.keystone import stored_credential
+from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError, Row
 from worker.cli.output.errors import CommandError, print_stderr
 from workflows.api.controlplane import ControlPlane
 from workflows.keystone.projects import is_reserved
@@ -16,15 +20,28 @@ class UnknownProject(CommandError):
     """Keystone has answered, and has no such project."""
 
 
-def refuse_reserved(plane: ControlPlane, projects: Iterable[ProjectName]) -> None:
-    for project in projects:
-        if is_reserved(plane, project.name):
-            raise CommandError(
-                f"no order may use the project {project.name!r}, because the ControlPlane reserves that name", 2
-            )
+async def find_all(management: Cluster, plane: ControlPlane, named: Sequence[ProjectName]) -> list[ProjectName]:
+    """Returns each project with its domain and id, or raises CommandError. Without Keystone, a given id is taken."""
+    if not named:
+        return []
+    wanted = [project._replace(domain=project.domain or plane.admin_domain) for project in named]
+    if reserved := [project.name for project in wanted if is_reserved(plane, project.name)]:
+        raise CommandError(
+            f"no order may use the project {reserved[0]!r}, because the ControlPlane reserves that name", 2
+        )
+    try:
+        async with stored_credential.admin_session(management, plane) as (session, url):
+            return [await asyncio.to_thread(_find, KeystoneLister(session, url), project) for project in wanted]
+    except UnknownProject:
+        raise
+    except (CommandError, ClusterError, KeystoneRequestError) as error:
+        if not all(project.id for project in wanted):
+            raise CommandError(f"cannot look up the project in Keystone, so specify --project-id: {error}") from None
+        print_stderr(f"warning: the project ID was not checked in Keystone: {error}")
+        return wanted
 
 
-def find(lists: KeystoneLister, wanted: ProjectName) -> ProjectName:
+def _find(lists: KeystoneLister, wanted: ProjectName) -> ProjectName:
     """Returns the project with its id. Raises UnknownProject, or KeystoneRequestError if a request fails."""
     domains = lists.all("/domains", name=wanted.domain)
     domain = _row_with_name(domains, wanted.domain, f"Keystone has no domain {wanted.domain!r}")

@@ -9,16 +9,19 @@ A service that a KeystoneService has registered is accepted, because its namespa
 
 from __future__ import annotations
 
+import asyncio
 import json
 import re
 import shlex
-from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import Any, NamedTuple, cast
 
+from keystoneauth1.identity import v3
 from os_service_types import ServiceTypes
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
+from worker.cli.keystone import stored_credential
 from worker.cli.output.errors import CommandError
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
@@ -40,16 +43,14 @@ class _Endpoint(NamedTuple):
     url: str
 
 
-async def look_up(
-    management: Cluster, plane: ControlPlane, services: Sequence[str], read_catalog: Callable[[], Awaitable[Catalog]]
-) -> dict[str, str]:
+async def look_up(management: Cluster, plane: ControlPlane, services: Sequence[str]) -> dict[str, str]:
     """Returns the URL of each service. Raises CommandError, with the command that sets the URLs manually."""
     if not services:
         return {}
     try:
         # List before and after, so that an entry that is created or deleted in the meantime is also found.
         ordered = await _services_of_entries(management)
-        catalog = await read_catalog()
+        catalog = await _read_catalog(management, plane)
         ordered += await _services_of_entries(management)
     except (CommandError, ClusterError) as error:
         raise _advice_to_set_manually(plane, dict.fromkeys(services, str(error))) from None
@@ -64,6 +65,13 @@ async def look_up(
     if problems:
         raise _advice_to_set_manually(plane, problems)
     return urls
+
+
+async def _read_catalog(management: Cluster, plane: ControlPlane) -> Catalog:
+    """Returns the catalog in the admin's token, where Keystone has filled in the admin's project ID."""
+    async with stored_credential.admin_session(management, plane) as (session, _):
+        token = await asyncio.to_thread(cast(v3.Auth, session.auth).get_access, session)
+    return token.service_catalog.catalog or ()
 
 
 def plaintext_warnings(plane: ControlPlane, services: Sequence[str]) -> list[str]:

@@ -93,10 +93,10 @@ def of_entry(entry: dict[str, Any]) -> list[Quota]:
     return [Quota(service, *item) for service in QUOTA_SERVICES for item in sorted((maps.get(service) or {}).items())]
 
 
-def lost(before: dict[str, Any], after: dict[str, Any]) -> tuple[str, ...]:
-    """Returns the names of the quotas that only the entry `before` has."""
+def lost(before: dict[str, Any], after: dict[str, Any]) -> list[Quota]:
+    """Returns the quotas whose keys only the entry `before` has."""
     kept = {quota.name for quota in of_entry(after)}
-    return tuple(quota.name for quota in of_entry(before) if quota.name not in kept)
+    return [quota for quota in of_entry(before) if quota.name not in kept]
 
 
 def add(entry: dict[str, Any], quotas: Sequence[Quota], subject: str) -> None:

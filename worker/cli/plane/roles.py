@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 import difflib
 from collections.abc import Iterable, Sequence
 
 from keystoneauth1.exceptions import ClientException
 from keystoneauth1.session import Session
 
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster
 from worker.cli.arguments import Assignment
+from worker.cli.keystone import stored_credential
 from worker.cli.keystone.privileged_roles import is_privileged
 from worker.cli.output.errors import CommandError, print_stderr
+from workflows.api.controlplane import ControlPlane
 
 _OVERRIDE = "Use --any-role to allow it anyway"
-
-
-class UnknownRole(CommandError):
-    """Keystone has answered, and lacks a role."""
 
 
 def role_names_in(assignments: Iterable[Assignment]) -> list[str]:
@@ -31,10 +32,29 @@ def refuse_privileged(roles: Iterable[str]) -> None:
             )
 
 
-def refuse_unknown(session: Session, auth_url: str, roles: Sequence[str]) -> None:
-    """Raises UnknownRole unless Keystone has each role in this spelling."""
-    if problem := _describe_missing_roles(session, auth_url, roles):
-        raise UnknownRole(f"{problem} {_OVERRIDE}")
+async def check(management: Cluster, plane: ControlPlane, entries: Sequence[Assignment]) -> None:
+    """Raises CommandError if the entries add a privileged role, or a role that Keystone does not have.
+
+    Keystone is asked only about roles that none of the plane's assignments allows yet.
+    """
+    for entry in entries:
+        current = plane.entry_named(entry.namespace, entry.cluster)
+        refuse_privileged(role for role in entry.roles if current is None or role not in current.allowed_roles)
+
+    listed = {role for entry in plane.spec.namespace_assignments for role in entry.allowed_roles}
+    new = [role for role in role_names_in(entries) if role not in listed]
+    if not new:
+        return
+    try:
+        if await stored_credential.record_of(management, plane) is None:
+            raise CommandError("the ControlPlane has no admin credential that the operator has verified")
+        async with stored_credential.admin_session(management, plane) as (session, url):
+            problem = await asyncio.to_thread(_describe_missing_roles, session, url, new)
+    except (CommandError, ClusterError) as error:
+        print_stderr(f"warning: the roles were not looked up in Keystone: {error}")
+        return
+    if problem:
+        raise CommandError(f"{problem} {_OVERRIDE}")
 
 
 def warn_of_unknown(session: Session, auth_url: str, roles: Sequence[str]) -> None:

@@ -13,6 +13,11 @@ REFRESH = "c5c3.io/refresh-credential"
 """Annotation of the order. Each new value requests a new credential."""
 
 
+def can_be_granted(schema: str) -> bool:
+    """True if the name fits the 64 characters in which MariaDB stores a grant's schema, where each `_` is escaped."""
+    return len(schema) + schema.count("_") <= 64
+
+
 class MariaDBDatabaseSpec(Model):
     """The order's spec."""
 

@@ -17,7 +17,7 @@ from datetime import datetime, timedelta
 
 from workflows.api import kinds
 from workflows.api.child import Child
-from workflows.api.rotation import live_credential_id
+from workflows.api.rotation import application_credential_of
 from workflows.children.manifests import Manifests
 from workflows.declaration.inspection import Inspection
 from workflows.keystone import findings, korc, lookup
@@ -234,7 +234,7 @@ class DriftCheck:
             # There is nothing to inspect, because K-ORC has not created or found the resource yet.
             return False
         if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
-            return child.status.id == live_credential_id(self.request.inputs.order.status)
+            return child.status.id == application_credential_of(self.request.inputs.order.status).id
         if child.kind == kinds.KORC_DOMAIN:
             # Inspect a domain only for an existing project or a group, because the ControlPlane allows those by their
             # domain's name.

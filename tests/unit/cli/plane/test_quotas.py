@@ -20,7 +20,7 @@ from worker.cli.__main__ import main
 from worker.cli.cluster import kubeconfig
 from worker.cli.doctor.plane import quotas as doctor
 from worker.cli.output.errors import CommandError
-from worker.cli.plane import assign, init, quotas
+from worker.cli.plane import init, quota_endpoints, quotas
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KORC_SERVICE, NAMESPACE
 from workflows.api.plane_spec import Quotas
@@ -103,7 +103,7 @@ async def site(monkeypatch):
         await site.api.create(NAMESPACE, {"metadata": {"name": name}})
     await site.api.create(CONTROL_PLANE, {"metadata": {"name": "cp", "namespace": "cloud"}, "spec": deepcopy(SPEC)})
     monkeypatch.setattr(kubeconfig, "connect", AsyncMock(return_value=site.api))
-    monkeypatch.setattr(assign, "_read_catalog", site.read_catalog)
+    monkeypatch.setattr(quota_endpoints, "_read_catalog", site.read_catalog)
     return site
 
 

@@ -67,9 +67,8 @@ def force_deleted(places: Places) -> list[Check]:
     for (namespace, cluster), orders in places.items():
         text = (
             f"namespace {qualified_namespace(namespace, cluster)} was force-deleted, and these orders remain in it:"
-            f" {join_truncated([f'{order.kind} {order.name}' for order in orders])}. They disappear"
-            f" after the namespace is"
-            " recreated and they are resynced"
+            f" {join_truncated([f'{order.kind} {order.name}' for order in orders])}. They disappear after the"
+            " namespace is recreated and they are resynced"
         )
         if not all(order.deleting for order in orders):
             text += ". Some were never deleted, so their credentials are still valid"
