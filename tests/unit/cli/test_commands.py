@@ -19,7 +19,8 @@ from tests.support.fakes.static_apiserver import serving
 from worker.cli.__main__ import main
 from worker.cli.cluster.clients import describe_error
 from worker.runtime.installation import Installation
-from workflows.reconcile.naming import WATCHER_LEASE
+from workflows.reconcile.naming import WATCHER_LEASE, ownership_labels
+from workflows.reconcile.order import OrderRef
 
 COMMANDS = (
     "list",
@@ -205,3 +206,24 @@ def test_service_example_orders_its_database_from_another_control_plane():
     (example,) = [example for example in help_examples() if example.startswith("new service")]
     planes = {order["kind"]: order["spec"]["controlPlaneRef"] for order in yaml.safe_load_all(run(example).stdout)}
     assert planes["MariaDBDatabase"] != planes["KeystoneService"]
+
+
+def test_doctor_reads_only_the_orders_that_it_has_not_listed(server):
+    server.add_order("keystoneusers", "listed")
+    server.objects["selfsubjectreviews", ""] = {"status": {"userInfo": {"username": "admin"}}}
+    server.objects["namespaces", "a"] = {"metadata": {"name": "a"}}
+    children = []
+    for name in ("listed", "missing"):
+        labels = ownership_labels(OrderRef.parse(f"KeystoneUser:a/{name}"))
+        children.append({"metadata": {"namespace": "cloud", "name": name, "uid": name, "labels": labels}})
+    paths, respond = [], server.respond
+
+    def with_children(path, body):
+        paths.append(path.partition("?")[0])
+        if paths[-1].endswith("/users") and ("keystoneuser-name" in path or "fieldSelector" in path):
+            return 200, {"metadata": {}, "items": children}
+        return respond(path, b"")
+
+    server.respond = with_children
+    assert "KeystoneUser:a/missing no longer exists" in run("doctor").stdout
+    assert [path.rpartition("/")[2] for path in paths if "/keystoneusers/" in path] == ["missing"]
