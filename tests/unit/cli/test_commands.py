@@ -227,3 +227,21 @@ def test_doctor_reads_only_the_orders_that_it_has_not_listed(server):
     server.respond = with_children
     assert "KeystoneUser:a/missing no longer exists" in run("doctor").stdout
     assert [path.rpartition("/")[2] for path in paths if "/keystoneusers/" in path] == ["missing"]
+
+
+def test_yaml_keeps_letters_that_are_not_ascii_readable(server):
+    printed = run("new team b --plane a/cp --description 'Équipe Zürich' --project 東京 --group Büro").stdout
+    assert all(text in printed for text in ("description: Équipe Zürich", "projectName: 東京", "name: Büro"))
+    server.add_order("keystoneusers", "b")
+    server.objects["keystoneusers", "b"]["status"]["conditions"][0]["message"] = "Zürich"
+    assert "message: Zürich" in run("list -o yaml").stdout
+
+
+@pytest.mark.parametrize(
+    ("description", "charset"),
+    [("É\x85b", "utf-8"), ("É\u2028b", "utf-8"), ("É\u202eb", "utf-8"), ("É東", "latin-1")],
+)
+def test_yaml_is_escaped_if_it_has_an_invisible_character_or_stdout_is_not_utf8(description, charset):
+    words = ["new", "team", "b", "--plane", "a/cp", "--description", description]
+    printed = CliRunner(charset).invoke(main, words).stdout_bytes.decode("ascii")
+    assert next(yaml.safe_load_all(printed))["spec"]["description"] == description

@@ -14,6 +14,7 @@ from activities.clients.kube.cluster import Object
 from activities.clients.kube.kubeconfig import BadKubeconfig
 from worker.cli.cluster import cluster_errors
 from worker.cli.cluster import kubeconfig as kubeconfigs
+from worker.cli.output import yaml_text
 from worker.cli.output.errors import print_stderr
 from workflows.api import kinds
 from workflows.api.kinds import Kind
@@ -37,7 +38,7 @@ def as_yaml(objects: Sequence[Object]) -> str:
 
 def as_fragment(fields: Object) -> str:
     """Returns YAML without a separator, to be pasted into a manifest."""
-    return yaml.dump(fields, Dumper=_KubectlDumper, sort_keys=False)
+    return yaml_text.dump(fields, _KubectlDumper)
 
 
 def namespace_object(name: str) -> Object:

@@ -13,11 +13,11 @@ import sys
 from collections.abc import Sequence
 from typing import Annotated, NamedTuple
 
-import yaml
 from pydantic import BaseModel, PlainSerializer
 from rich.console import Console
 from rich.text import Text
 
+from worker.cli.output import yaml_text
 from worker.cli.output.errors import sanitize_line
 from worker.cli.output.suggestions import with_cluster_options
 
@@ -66,7 +66,7 @@ def console(*, uncut: bool = False) -> Console:
 def print_data(model: BaseModel, output: str) -> None:
     """Prints the model as one JSON or YAML object, with its documented field names."""
     if output == "yaml":
-        print(yaml.safe_dump(model.model_dump(mode="json", by_alias=True), sort_keys=False), end="", flush=True)
+        print(yaml_text.dump(model.model_dump(mode="json", by_alias=True)), end="", flush=True)
     else:
         print(model.model_dump_json(by_alias=True, indent=2))
 
