@@ -245,3 +245,18 @@ def test_yaml_is_escaped_if_it_has_an_invisible_character_or_stdout_is_not_utf8(
     words = ["new", "team", "b", "--plane", "a/cp", "--description", description]
     printed = CliRunner(charset).invoke(main, words).stdout_bytes.decode("ascii")
     assert next(yaml.safe_load_all(printed))["spec"]["description"] == description
+
+
+@pytest.mark.parametrize(("verb", "function"), [("init", "init.manifests"), ("update --credential", "update.run")])
+def test_plane_commands_accept_the_same_forms_of_a_control_plane(monkeypatch, verb, function):
+    monkeypatch.setattr(f"worker.cli.plane.{function}", called := Mock(return_value=""))
+    for form in ("c/mine", "mine -n c", "c/mine -n c", "controlplane/mine -n c"):
+        assert run(f"plane {verb} {form}").exit_code == 0
+        assert (called.call_args.kwargs["namespace"], called.call_args.kwargs["name"]) == ("c", "mine")
+    for form in ("c/mine -n d", "c/", "c/d/mine", "C/mine"):
+        assert run(f"plane {verb} {form}").exit_code == 2
+
+
+@pytest.mark.parametrize("plane", ["c/Mine", f"c/{'m' * 64}", f"{'c' * 64}/mine"])
+def test_plane_init_rejects_an_invalid_name(plane):
+    assert "is not a valid name" in run(f"plane init {plane}").stderr

@@ -57,7 +57,7 @@ def plane() -> None:
 @plane.command(
     "init",
     params=[
-        Argument(["name"], type=arguments.object_name),
+        Argument(["name"], metavar="PLANE"),
         _NAMESPACE,
         _OS_CLOUD,
         Option(
@@ -85,17 +85,19 @@ def plane() -> None:
         *verbs.CLUSTER,
     ],
 )
-def _init_plane(namespace: str | None, **given: Any) -> None:
+def _init_plane(name: str, namespace: str | None, **given: Any) -> None:
     """Print a Secret and a ControlPlane for `kubectl apply -f -`.
 
     Like `openstack`, this command reads the admin credential from clouds.yaml, secure.yaml and the OS_* variables. It
     logs in once to test the credential. Nothing is applied.
+
+    PLANE is NAMESPACE/NAME, as in my-cloud/mine, or NAME with -n.
     """
     given["assign"] = _with_parts(given["assign"], given)
-    namespace, given["name"] = _parse_plane_name(given["name"], namespace)
+    namespace, name = map(arguments.object_name, _parse_plane_name(name, namespace))
     from worker.cli.plane import init
 
-    click.echo(init.manifests(namespace=namespace, **given), nl=False)
+    click.echo(init.manifests(namespace=namespace, name=name, **given), nl=False)
 
 
 @plane.command(
@@ -233,7 +235,7 @@ def _unassign(name: str, namespace: str | None, **given: Any) -> None:
     Removing a quota freezes no order.
 
     \b
-    c5c3-orders plane unassign mine -n my-cloud books
+    c5c3-orders plane unassign my-cloud/mine books
     """
     if not (given["entries"] or given["withdraw_services"]):
         raise click.UsageError(f"Specify the ControlPlane, followed by {_ENTRY} or --withdraw-services NAMESPACE.")
@@ -263,6 +265,8 @@ def _with_parts(entries: Sequence[Assignment], given: dict[str, Any]) -> list[As
 def _parse_plane_name(text: str, namespace_flag: str | None) -> tuple[str, str]:
     """Returns the namespace and the name for `[NAMESPACE/]NAME`, or for `controlplane/NAME` as kubectl prints it."""
     namespace, _, name = text.rpartition("/")
+    if not name:
+        raise click.UsageError(f"{text!r} is not NAMESPACE/NAME, as in my-cloud/mine.")
     if namespace.lower() in ("controlplane", "controlplane.c5c3.io") and namespace != namespace_flag:
         namespace = ""
     named = arguments.argument_or_flag("namespace", arguments.namespace(namespace), namespace_flag)
