@@ -67,7 +67,7 @@ def _list_command(name: str, text: str, *, in_context: bool) -> ClusterCommand:
         Option(["-w", "--watch", "follow"], is_flag=True, help="After the list, print a line for every change."),
         output("wide", "name"),
     ]
-    return ClusterCommand(name, text, options, partial(resolve.list_arguments, in_context=in_context))
+    return ClusterCommand(name, f"{text}\n\n{_ORDER}", options, partial(resolve.list_arguments, in_context=in_context))
 
 
 def _order_command(name: str, text: str, *options: Option, default_kind: str = "") -> ClusterCommand:
@@ -200,7 +200,8 @@ _FOR_TENANTS = (
     ClusterCommand(
         "credentials",
         f"Print one key of an order's Secret, using your own permissions.\n\n{_ORDER} The default KEY is"
-        " clouds.yaml for Keystone credentials, transport_url for a RabbitMQVhost, and url for a MariaDBDatabase.",
+        " clouds.yaml for Keystone credentials, and transport_url for a RabbitMQVhost. A MariaDBDatabase has the default url"
+        " only with secret.formats: [URL], so otherwise specify a KEY such as password.",
         [_order_argument("ORDER [KEY]", required=True), *PLACE],
         resolve.order_and_key,
     ),
@@ -212,7 +213,7 @@ _FOR_TENANTS = (
     ),
     _order_command(
         "rotate",
-        "Replace an order's credential.",
+        "Replace an order's credential.\n\nWorks for Keystone credentials, databases and vhosts.",
         TIMEOUT,
         Option(
             ["--now"],
@@ -222,7 +223,7 @@ _FOR_TENANTS = (
         default_kind=KEYSTONE_SERVICE.kind,
     ),
     _order_command(
-        "refresh", "Fetch a new credential for a MariaDBDatabase.", TIMEOUT, default_kind=MARIADB_DATABASE.kind
+        "refresh", "Like rotate, but only for a MariaDBDatabase.", TIMEOUT, default_kind=MARIADB_DATABASE.kind
     ),
     _orders_command("pause", "Pause reconciliation of orders, including their deletion."),
     _orders_command("unpause", "Resume paused orders."),

@@ -31,7 +31,7 @@ SHORT_NAMES = {
 }
 """The short names of the CustomResourceDefinitions."""
 
-FORMS = "KIND/NAME -n NAMESPACE, or KIND NAMESPACE/NAME[@CLUSTER]"
+FORMS = "KIND/NAME -n NAMESPACE, KIND NAMESPACE/NAME[@CLUSTER], or KIND:NAMESPACE/NAME[@CLUSTER]"
 _PLACE = re.compile("(?:(?P<namespace>[^/@]+)/)?(?P<name>[^/@]+)(?:@(?P<cluster>[^/@]*))?")
 _EVERY_KIND = ("c5c3", "all", "orders")
 _PLANE_ALIASES = ("plane", "planes")

@@ -20,6 +20,15 @@ from workflows.api.kinds import Kind
 
 TENANTS = "For tenants"
 _OF_KUBECTL = ("apply", "create", "delete", "edit", "patch")
+_SYNONYMS = {
+    "explain": ("events", "inspect", "logs", "show", "status", "trace"),
+    "doctor": ("check", "diagnose"),
+    "pause": ("suspend",),
+    "unpause": ("resume",),
+    "resync": ("reconcile", "sync"),
+    "rotate": ("renew",),
+}
+"""The verbs that tools such as flux and cmctl have for our commands."""
 _GROUPS = ("plane", "new", "openbao")
 """The commands that have subcommands."""
 
@@ -81,12 +90,10 @@ class MainGroup(OrderedGroup):
             return super().invoke(ctx)
 
     def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
-        if args[0] in _OF_KUBECTL and not ctx.resilient_parsing:
-            ctx.fail(f"No such command {args[0]!r}. Use kubectl to change orders: kubectl {args[0]} --help")
-        if args[0] == "resume" and not ctx.resilient_parsing:
-            ctx.fail("No such command 'resume'. Did you mean 'unpause'?")
         if args[0] == "help":
-            return super().resolve_command(ctx, [*args[1:], "--help"])
+            args = [*args[1:], "--help"]
+        if not ctx.resilient_parsing and (advice := _advice_for_foreign_verb(args[0])):
+            ctx.fail(f"No such command {args[0]!r}. {advice}")
         return super().resolve_command(ctx, args)
 
     @contextmanager
@@ -97,6 +104,15 @@ class MainGroup(OrderedGroup):
             ctx.exit(errors.report(error, as_json=ctx.meta["json"]))
         except KeyboardInterrupt:
             ctx.exit(130)
+
+
+def _advice_for_foreign_verb(verb: str) -> str:
+    """Returns what to use instead of another tool's verb, or "". For other words, click suggests a similar spelling."""
+    if verb in _OF_KUBECTL:
+        return f"Use kubectl to change orders: kubectl {verb} --help"
+    if verb == "uninstall":
+        return "To uninstall c5c3-orders, see docs/how-to/uninstall.md"
+    return next((f"Did you mean {ours!r}?" for ours, synonyms in _SYNONYMS.items() if verb in synonyms), "")
 
 
 def _accepts_cluster_options(command: click.Command) -> bool:

@@ -16,6 +16,7 @@ from click.testing import CliRunner
 from activities.clients.errors import ClusterError
 from tests.support.command_line import closed_port
 from tests.support.fakes.static_apiserver import serving
+from worker.cli import FILES
 from worker.cli.__main__ import main
 from worker.cli.cluster.clients import describe_error
 from worker.runtime.installation import Installation
@@ -260,3 +261,21 @@ def test_plane_commands_accept_the_same_forms_of_a_control_plane(monkeypatch, ve
 @pytest.mark.parametrize("plane", ["c/Mine", f"c/{'m' * 64}", f"{'c' * 64}/mine"])
 def test_plane_init_rejects_an_invalid_name(plane):
     assert "is not a valid name" in run(f"plane init {plane}").stderr
+
+
+def test_help_of_every_command_that_takes_an_order_has_the_form_in_which_messages_name_it():
+    names = [name for name, command in main.commands.items() if "args" in [param.name for param in command.params]]
+    assert {"list", "pause"} < set(names)
+    assert [name for name in names if "KIND:NAMESPACE/NAME" not in run(f"{name} --help").stdout] == []
+
+
+def test_help_says_that_a_database_has_no_default_key_without_the_url_format(server):
+    server.add_database("b")
+    server.objects["secrets", "b-credentials"]["data"] = {"password": "eA=="}
+    assert "specify a key after MariaDBDatabase:a/b. Available keys: password" in run("credentials mdbdb/b").stderr
+    assert "url only with secret.formats: [URL]" in " ".join(run("credentials --help").stdout.split())
+
+
+def test_help_and_fixes_teach_rotate_instead_of_refresh():
+    assert "Like rotate" in run("refresh --help").stdout
+    assert "c5c3-orders refresh" not in (FILES / "worker/cli/explain/remedies.yaml").read_text()

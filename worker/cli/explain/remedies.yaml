@@ -767,7 +767,7 @@
           who: platform
           help: >-
             Check that External Secrets is running, and check the events of the ExternalSecret named in the message.
-            Then run `c5c3-orders refresh {order}`.
+            Then run `c5c3-orders rotate {order}`.
         WaitingForDatabase:
           meaning: mariadb-operator has not reported the schema as Ready yet.
           who: platform
