@@ -279,3 +279,20 @@ def test_help_says_that_a_database_has_no_default_key_without_the_url_format(ser
 def test_help_and_fixes_teach_rotate_instead_of_refresh():
     assert "Like rotate" in run("refresh --help").stdout
     assert "c5c3-orders refresh" not in (FILES / "worker/cli/explain/remedies.yaml").read_text()
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("placment", ["placement"]),
+        ("blockstorage", ["block-storage"]),
+        ("nuetron", ["network"]),
+        ("object-storage", ["object-store"]),
+        ("volumev3", []),
+        ("dns", []),
+        ("billing", []),
+    ],
+)
+def test_misspelled_service_type_is_accepted_with_a_warning(typed, meant):
+    result = run(f"new service s --type {typed} --url https://s.example.com --plane a/cp")
+    assert (result.exit_code, re.findall(r"Did you mean --type (\S+)\?", result.stderr)) == (0, meant)

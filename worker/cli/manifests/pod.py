@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 from activities.clients.kube.cluster import Object
 from worker.cli.manifests.service import Service, orders
-from worker.cli.manifests.service_types import type_of_project
+from worker.cli.manifests.service_types import similar_type, type_of_project
 from workflows.api.orders.mariadbdatabase import can_be_granted
 from workflows.api.secret import secret_name
 
@@ -29,6 +29,8 @@ def warnings(service: Service) -> list[str]:
     found = []
     if meant := type_of_project(service.service_type):
         found.append(f"{service.service_type} is the name of a service, not its type. Use --type {meant}")
+    elif meant := similar_type(service.service_type):
+        found.append(f"{service.service_type} is not an official service type. Did you mean --type {meant}?")
     if settings.trustee and not service.has_password:
         found.append(
             f"{subject} uses trusts, which do not work with application credentials. Add --credential-type Password,"

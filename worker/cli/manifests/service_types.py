@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import difflib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
@@ -133,6 +134,7 @@ _SETTINGS = {
         port=8004, needs_vhost=True, trustee="OS_TRUSTEE", ca_files=("OS_CLIENTS_KEYSTONE__CA_FILE",)
     ),
 }
+_SIMILAR = 0.8
 _UNKNOWN = ServiceTypeSettings(needs_database=False)
 
 
@@ -145,3 +147,12 @@ def type_of_project(name: str) -> str | None:
     """Returns the type of a supported service, given the name of its project, such as `compute` for `nova`."""
     types = ServiceTypes()
     return next((each for each in _SETTINGS if each != name and types.get_project_name(each) == name), None)
+
+
+def similar_type(text: str) -> str | None:
+    """Returns the official type or alias that an unknown type misspells, such as `placement` for `placment`."""
+    types = ServiceTypes()
+    known = [name for names in types.all_types_by_service_type.values() for name in names if name != "identity"]
+    meanings = {types.get_project_name(each): each for each in _SETTINGS} | {each: each for each in known}
+    near = [] if types.is_known(text) else difflib.get_close_matches(text, meanings, 1, _SIMILAR)
+    return meanings[near[0]] if near else None
