@@ -246,6 +246,7 @@ async def test_broken_cluster_registrations_are_reported_and_other_clusters_are_
             assert (said.code, "could not be read" in said.out) == (1, True), said
     assert (listed.code, f"{ref.key}@{TARGET}" in listed.out) == (1, True)
     assert sorted(line.partition(":")[0] for line in listed.err.splitlines()) == [*sorted(bad), "management"]
+    assert {line.split(": ")[1] for line in listed.err.splitlines()} == {"error"}
     assert all(doctor.line("fail", "targets", name) for name in bad)
     assert doctor.line(f"the kubeconfig for {TARGET} has all")
     assert doctor.line("fail", "under another name")

@@ -296,3 +296,34 @@ def test_help_and_fixes_teach_rotate_instead_of_refresh():
 def test_misspelled_service_type_is_accepted_with_a_warning(typed, meant):
     result = run(f"new service s --type {typed} --url https://s.example.com --plane a/cp")
     assert (result.exit_code, re.findall(r"Did you mean --type (\S+)\?", result.stderr)) == (0, meant)
+
+
+WITHOUT_JSON = ("credentials", "install", "plane update", "version")
+"""These have no `-o json`, except for `version`, which succeeds without the cluster."""
+
+
+@pytest.mark.parametrize("command", [command for command in COMMANDS if not command.startswith(WITHOUT_JSON)])
+def test_json_has_an_error_if_the_cluster_is_unreachable(command):
+    with closed_port() as address:
+        edit_kubeconfig(r"127.0.0.1:\d+", address)
+        result = run(f"{command} -o json")
+    error = json.loads(result.stdout)["error"]
+    assert result.exit_code == error["exitCode"] == 1
+    assert "Connection refused" in error["message"]
+
+
+@pytest.mark.parametrize(("verb", "field"), [("list", "orders"), ("explain", "conditions")])
+def test_json_has_its_usual_fields_and_an_error_only_if_the_order_is_missing(server, verb, field):
+    server.add_order("keystoneusers", "b")
+    found, missing = (json.loads(run(f"{verb} ksuser/{name} -n a -o json").stdout) for name in ("b", "missing"))
+    assert found[field]
+    assert missing.keys() - found.keys() == {"error"}
+    assert "missing" in missing["error"]["message"]
+
+
+@pytest.mark.parametrize(
+    ("command", "start"), [("list", "management: error: "), ("wait --all", "management: error: "), ("audit", "error: ")]
+)
+def test_unreadable_cluster_is_marked_as_an_error_on_stderr(server, command, start):
+    server.refusal = 401, "Unauthorized"
+    assert run(command).stderr.startswith(start)

@@ -46,7 +46,8 @@ class ResyncResult(Model):
 async def run(clients: CliClients, *, ref: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
     result = await _resync(clients, ref, None if no_wait else timeout)
     if output in show.DATA:
-        show.print_data(result, output)
+        failure = "Keystone differs from the order, or has not responded" if result.exit_code else ""
+        show.print_data(result, output, failure)
     else:
         _print(show.console(), result)
     return result.exit_code

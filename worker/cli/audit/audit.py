@@ -54,7 +54,8 @@ async def run(
     accepted = AcceptedAccess(accepted_roles, accepted_trustees)
     result = await run_audit(clients, plane, os_cloud, with_resync=with_resync, accepted=accepted)
     if output in show.DATA:
-        show.print_data(result, output)
+        failure = "\n".join(result.errors) or f"the audit has {_format_count(len(result.findings), 'finding')}"
+        show.print_data(result, output, "" if result.clean else failure)
     else:
         _print_report(show.console(), result)
     return 0 if result.clean else 1
@@ -284,7 +285,7 @@ def _print_report(out: Console, result: AuditReport) -> None:
         out.print(show.styled(f"-> {finding.remedy}"))
     for order in result.resynced:
         out.print(show.styled(f"{order}: resync requested"))
-    for line in (*result.errors, *result.skipped):
+    for line in (*(f"error: {error}" for error in result.errors), *result.skipped):
         print_stderr(line)
     findings = _format_count(len(result.findings), "finding")
     orders = _format_count(result.orders, "order")

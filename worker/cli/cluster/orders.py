@@ -134,6 +134,11 @@ class FailedList(Model):
     def sentence(self) -> str:
         return f"{self.cluster}: {self.what} could not be read: {self.error}"
 
+    @property
+    def error_line(self) -> str:
+        """Returns the line for stderr. It starts with the cluster's name, so that a script can tell which failed."""
+        return f"{self.cluster}: error: {self.what} could not be read: {self.error}"
+
 
 def failed_list(cluster: str, what: str, error: Exception) -> FailedList:
     return FailedList(

@@ -40,10 +40,14 @@ class MissingSections:
     @property
     def problems(self) -> tuple[str, ...]:
         """Returns the lines to print on stderr. Hidden parts are left out, because every tenant has some."""
-        return (*(f"{part} could not be read: {error}" for part, error in self.failed.items()), *self.notes)
+        return (*(f"error: {line}" for line in self.errors), *self.notes)
+
+    @property
+    def errors(self) -> tuple[str, ...]:
+        return tuple(f"{part} could not be read: {error}" for part, error in self.failed.items())
 
     @property
     def lines(self) -> tuple[str, ...]:
         """Returns the lines for the field `unread` of JSON and YAML, which also name the hidden parts."""
         hidden = [f"not shown, because you have no access: {', '.join(sorted(self.hidden))}"] if self.hidden else []
-        return (*self.problems, *hidden)
+        return (*self.errors, *self.notes, *hidden)

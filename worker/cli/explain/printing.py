@@ -32,11 +32,12 @@ _STATE_COLOURS = {"ready": "green", "there": "green", "failed": "red", "deleting
 
 async def run(clients: CliClients, *, ref: OrderRef, output: str) -> int:
     explained = await report.build_report(clients, ref)
+    failure = "\n".join(explained.errors) or ("" if explained.order else _not_found_message(explained))
     if output in show.DATA:
-        show.print_data(explained, output)
+        show.print_data(explained, output, failure)
     else:
         print_report(show.console(), explained)
-    return 0 if explained.order and not explained.failed else 1
+    return 1 if failure else 0
 
 
 def print_report(out: Console, explained: ExplainReport) -> None:

@@ -64,6 +64,7 @@ class ExplainReport(Model):
     skipped      the checks that were not possible, which is no fault
     suggestions  the workflow ids of similar orders, if this one does not exist
     failed       the parts that could not be read for another reason than the user's rights
+    errors       why those parts could not be read
     problems     the lines of `unread` that are printed
     partial      the user may not read some children
     unserved     the order exists, and Temporal has no open run for it
@@ -80,6 +81,7 @@ class ExplainReport(Model):
     unread: tuple[str, ...] = ()
     suggestions: tuple[str, ...] = ()
     failed: tuple[str, ...] = Field((), exclude=True)
+    errors: tuple[str, ...] = Field((), exclude=True)
     problems: tuple[str, ...] = Field((), exclude=True)
     partial: bool = Field(False, exclude=True)
     unserved: bool = Field(False, exclude=True)
@@ -115,6 +117,7 @@ async def build_report(clients: CliClients, ref: OrderRef) -> ExplainReport:
         unread=gaps.lines,
         suggestions=await lookup.similar_orders(clients, ref) if is_absent else (),
         failed=tuple(gaps.failed),
+        errors=gaps.errors,
         problems=gaps.problems,
         partial=bool(gaps.hidden),
         unserved=has_no_open_run and order is not None and order.needs_run,

@@ -31,9 +31,10 @@ async def run(
         changes = watch.OrderWatch(await clients.clusters(), listed, wanted.matches, printer.show)
         await changes.run(partial(selecting.sources, clients, selection))
 
-    absent = _absent_names(selection, unfiltered)
+    absent = [await _not_found(clients, selection, kind, name) for kind, name in _absent_names(selection, unfiltered)]
     if output in show.DATA:
-        show.print_data(listed, output)
+        unread = [failure.sentence for failure in listed.unread if listed.failed]
+        show.print_data(listed, output, "\n".join([*unread, *absent]))
     else:
         if output == "name":
             for order in listed.orders:
@@ -43,8 +44,8 @@ async def run(
         elif listed.answered and not absent:
             print(_no_orders_message(selection, unfiltered))
         selecting.report_unread(listed, selection, clients.settings)
-    for kind, name in absent:
-        print_stderr(f"error: {await _not_found(clients, selection, kind, name)}")
+    for message in absent:
+        print_stderr(f"error: {message}")
     return 1 if listed.failed or absent else 0
 
 

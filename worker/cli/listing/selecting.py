@@ -63,7 +63,7 @@ def report_unread(listed: OrderList, selection: Selection, given: CommandLineSet
         elif failure.unserved and failure.cluster == MANAGEMENT:
             undefined.append(failure.what)
         else:
-            print_stderr(failure.sentence)
+            print_stderr(failure.error_line)
     if undefined and listed.answered:
         # Some CRDs exist, so the operator is installed. Do not suggest `install`, which would replace its role bindings
         # if it runs in another namespace.

@@ -162,4 +162,4 @@ class OrderWatch:
     def _handle_failure(self, unread: FailedList) -> None:
         if not unread.forbidden and unread.cluster not in self._failing:
             self._failing.add(unread.cluster)
-            print_stderr(f"{unread.sentence}; retrying")
+            print_stderr(f"{unread.error_line}; retrying")

@@ -26,16 +26,18 @@ def report(error: click.ClickException, *, as_json: bool) -> int:
     """Prints the error and returns the exit code. Stderr always gets the text, because scripts capture stdout."""
     code = error.code if isinstance(error, CommandError) else error.exit_code
     if as_json:
-        print(
-            json.dumps({"error": {"message": with_cluster_options(error.format_message()), "exitCode": code}}),
-            flush=True,
-        )
+        print(json.dumps(error_fields(error.format_message(), code)), flush=True)
     if isinstance(error, CommandError):
         for line in error.lines:
             print_stderr(f"error: {line}")
     else:
         error.show()
     return code
+
+
+def error_fields(message: str, exit_code: int) -> dict[str, object]:
+    """Returns the field `error`, which the JSON output of every failed command has."""
+    return {"error": {"message": with_cluster_options(message), "exitCode": exit_code}}
 
 
 def print_stderr(text: str) -> None:

@@ -14,11 +14,12 @@ from collections.abc import Sequence
 from typing import Annotated, NamedTuple
 
 from pydantic import BaseModel, PlainSerializer
+from pydantic_core import to_json
 from rich.console import Console
 from rich.text import Text
 
 from worker.cli.output import yaml_text
-from worker.cli.output.errors import sanitize_line
+from worker.cli.output.errors import error_fields, sanitize_line
 from worker.cli.output.suggestions import with_cluster_options
 
 Advice = Annotated[str, PlainSerializer(with_cluster_options)]
@@ -63,12 +64,18 @@ def console(*, uncut: bool = False) -> Console:
     return Console(width=width, highlight=False, markup=False, emoji=False, soft_wrap=True)
 
 
-def print_data(model: BaseModel, output: str) -> None:
-    """Prints the model as one JSON or YAML object, with its documented field names."""
+def print_data(model: BaseModel, output: str, failure: str = "", exit_code: int = 1) -> None:
+    """Prints the model as one JSON or YAML object, with its documented field names.
+
+    failure  why the command exits with `exit_code` although it has a result. It becomes the field `error`
+    """
+    fields = model.model_dump(mode="json", by_alias=True)
+    if failure:
+        fields |= error_fields(failure, exit_code)
     if output == "yaml":
-        print(yaml_text.dump(model.model_dump(mode="json", by_alias=True)), end="", flush=True)
+        print(yaml_text.dump(fields), end="", flush=True)
     else:
-        print(model.model_dump_json(by_alias=True, indent=2))
+        print(to_json(fields, indent=2).decode())
 
 
 def styled(text: str, style: str = "") -> Text:

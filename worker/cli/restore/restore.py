@@ -47,11 +47,12 @@ async def run(clients: CliClients, *, dry_run: bool, keep_passwords: bool, outpu
     result = await prepare(cluster, inventory, dry_run=dry_run, keep_passwords=keep_passwords)
     if not dry_run:
         await installation.delete_checkpoints(cluster, clients.settings.operator_namespace)
+    failure = "some objects could not be prepared" if result.without_id or result.failed else ""
     if output in show.DATA:
-        show.print_data(result, output)
+        show.print_data(result, output, failure)
     else:
         report.print_text(result)
-    return 1 if result.without_id or result.failed else 0
+    return 1 if failure else 0
 
 
 async def _check_stopped(cluster: Cluster, namespace: str, *, dry_run: bool) -> None:

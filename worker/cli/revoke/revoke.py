@@ -137,7 +137,8 @@ async def run(
         stays=() if undo else _describe_remaining_access(planned),
     )
     if output in show.DATA:
-        show.print_data(result, output)
+        failure = f"not all access is {'restored' if undo else 'revoked'}"
+        show.print_data(result, output, "" if result.complete else failure)
     else:
         options = ("--plane", plane) if plane else ()
         _show(result, requests, qualified_namespace(namespace, cluster), options)

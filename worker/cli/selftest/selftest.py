@@ -168,13 +168,14 @@ async def run(
         await report.run("refusal", test.check_refusal)
 
     passed = report.has_passed and not report.is_interrupted
+    exit_code = _INTERRUPTED if report.is_interrupted else int(not passed)
     left = tuple(ref.workflow_id for ref in team.uids)
     if output in show.DATA:
-        show.print_data(SelfTestReport(passed=passed, team=team.name, steps=tuple(report.steps), left=left), output)
+        result = SelfTestReport(passed=passed, team=team.name, steps=tuple(report.steps), left=left)
+        failure = "\n".join(f"{step.name}: {step.message}" for step in report.steps if not step.passed)
+        show.print_data(result, output, "" if passed else failure or "the test was interrupted", exit_code)
     if left:
         kinds = ",".join(dict.fromkeys(clients.kinds[ref.kind].plural for ref in team.uids))
         print_stderr(f"these orders may still exist: {', '.join(left)}")
         print_stderr(f"to finish deleting them: kubectl -n {namespace} delete {kinds} -l {LABEL}={team.name}")
-    if report.is_interrupted:
-        return _INTERRUPTED
-    return 0 if passed else 1
+    return exit_code
