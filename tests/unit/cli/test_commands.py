@@ -327,3 +327,13 @@ def test_json_has_its_usual_fields_and_an_error_only_if_the_order_is_missing(ser
 def test_unreadable_cluster_is_marked_as_an_error_on_stderr(server, command, start):
     server.refusal = 401, "Unauthorized"
     assert run(command).stderr.startswith(start)
+
+
+@pytest.mark.parametrize("reason", ["RoleNotAllowed", "GroupNotAllowed"])
+def test_fix_for_a_name_that_may_be_mistyped_addresses_the_tenant_first(server, reason):
+    server.add_order("keystoneroleassignments", "b")
+    refused = {"type": "AssignmentReady", "status": "False", "reason": reason, "message": "Not allowed."}
+    server.objects["keystoneroleassignments", "b"]["status"]["conditions"] = [refused]
+    assert re.search(
+        r"What to do\nIf `spec.\w+` is misspelled, .* the platform team can", run("explain ksrole/b").stdout
+    )

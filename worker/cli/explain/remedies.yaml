@@ -358,21 +358,22 @@
           meaning: >-
             The ControlPlane does not allow this role in this namespace. The order is frozen: nothing is created,
             rotated or repaired. If the role was already granted, it is not revoked.
-          who: platform
+          who: tenant
           help: >-
-            If `spec.role` is misspelled, the tenant must delete and recreate the order. To allow a role other than
-            `admin` and `service`, run `c5c3-orders plane assign {plane} {place}=ROLE,...`. Include all of the
-            namespace's roles, because the command replaces the list.
+            If `spec.role` is misspelled, delete the order and create it again. Otherwise, the platform team can allow a
+            role other than `admin` and `service` with `c5c3-orders plane assign {plane} {place}=ROLE,...`. That command
+            replaces the list, so it must include all of the namespace's roles.
           frozen: true
         GroupNotAllowed:
           meaning: >-
             The ControlPlane does not allow this group in this namespace. The order is frozen: nothing is created,
             rotated or repaired. If the role was already granted, it is not revoked.
-          who: platform
+          who: tenant
           help: >-
-            If the namespace should be allowed to use the group, run `c5c3-orders plane assign {plane} {place} --group
-            NAME@DOMAIN`. The command replaces the list, so repeat `--group` for each group that is already allowed.
-            CobaltCore's ControlPlane CRD does not support allowing groups.
+            If `spec.group` is misspelled, delete the order and create it again. Otherwise, the platform team can allow
+            the group with `c5c3-orders plane assign {plane} {place} --group NAME@DOMAIN`. That command replaces the
+            list, so it must repeat `--group` for each group that is already allowed. CobaltCore's ControlPlane CRD does
+            not support allowing groups.
           frozen: true
         WaitingForGroup:
           meaning: The group or its domain was not found in Keystone.
