@@ -200,8 +200,8 @@ _FOR_TENANTS = (
     ClusterCommand(
         "credentials",
         f"Print one key of an order's Secret, using your own permissions.\n\n{_ORDER} The default KEY is"
-        " clouds.yaml for Keystone credentials, and transport_url for a RabbitMQVhost. A MariaDBDatabase has the default url"
-        " only with secret.formats: [URL], so otherwise specify a KEY such as password.",
+        " clouds.yaml for Keystone credentials, and transport_url for a RabbitMQVhost. A MariaDBDatabase has the"
+        " default url only with secret.formats: [URL], so otherwise specify a KEY such as password.",
         [_order_argument("ORDER [KEY]", required=True), *PLACE],
         resolve.order_and_key,
     ),

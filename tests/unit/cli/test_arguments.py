@@ -171,7 +171,6 @@ def test_durations_are_parsed_as_seconds_or_with_units() -> None:
         ("-n a delete ksproj/b", 2, "kubectl delete"),
         ("resume ksproj/b", 2, "Did you mean 'unpause'?"),
         ("renew ksuser/b", 2, "Did you mean 'rotate'?"),
-        ("help renew", 2, "Did you mean 'rotate'?"),
         ("-n a status ksuser/b", 2, "Did you mean 'explain'?"),
         ("check", 2, "Did you mean 'doctor'?"),
         ("suspend ksuser/b", 2, "Did you mean 'pause'?"),

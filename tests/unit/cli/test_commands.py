@@ -337,3 +337,7 @@ def test_fix_for_a_name_that_may_be_mistyped_addresses_the_tenant_first(server, 
     assert re.search(
         r"What to do\nIf `spec.\w+` is misspelled, .* the platform team can", run("explain ksrole/b").stdout
     )
+
+
+def test_help_for_another_tools_verb_suggests_our_command():
+    assert "Did you mean 'rotate'?" in run("help renew").stderr

@@ -153,6 +153,6 @@ def similar_type(text: str) -> str | None:
     """Returns the official type or alias that an unknown type misspells, such as `placement` for `placment`."""
     types = ServiceTypes()
     known = [name for names in types.all_types_by_service_type.values() for name in names if name != "identity"]
-    meanings = {types.get_project_name(each): each for each in _SETTINGS} | {each: each for each in known}
+    meanings = {str(types.get_project_name(each)): each for each in _SETTINGS} | {each: each for each in known}
     near = [] if types.is_known(text) else difflib.get_close_matches(text, meanings, 1, _SIMILAR)
     return meanings[near[0]] if near else None

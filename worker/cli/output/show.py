@@ -7,6 +7,7 @@ Text from a cluster is never interpreted as markup or control sequences.
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import sys
@@ -14,7 +15,6 @@ from collections.abc import Sequence
 from typing import Annotated, NamedTuple
 
 from pydantic import BaseModel, PlainSerializer
-from pydantic_core import to_json
 from rich.console import Console
 from rich.text import Text
 
@@ -75,7 +75,7 @@ def print_data(model: BaseModel, output: str, failure: str = "", exit_code: int 
     if output == "yaml":
         print(yaml_text.dump(fields), end="", flush=True)
     else:
-        print(to_json(fields, indent=2).decode())
+        print(json.dumps(fields, indent=2, ensure_ascii=False))
 
 
 def styled(text: str, style: str = "") -> Text:

@@ -67,7 +67,7 @@ async def run(
     output: str,
 ) -> int:
     deadline = time.monotonic() + timeout
-    awaited = [await _prepare_wait(clients, ref, goal) for ref in await _resolve_orders(clients, named, goal)]
+    awaited = [await _prepare_wait(clients, ref, goal) for ref in await _resolve_orders(clients, named, goal, output)]
     await _poll(clients, awaited, deadline)
     results = tuple(
         WaitResult(order=order.ref.workflow_id, state=order.state) for order in awaited if not order.obstacle
@@ -97,7 +97,7 @@ def _late_orders(awaited: Sequence[_AwaitedOrder], timeout: float, *, brief: boo
 
 
 async def _resolve_orders(
-    clients: CliClients, named: OrderName | Sequence[OrderName] | Selection, goal: WaitGoal
+    clients: CliClients, named: OrderName | Sequence[OrderName] | Selection, goal: WaitGoal, output: str
 ) -> list[OrderRef]:
     if not isinstance(named, Selection):
         names = [named] if isinstance(named, OrderName) else named
@@ -105,7 +105,9 @@ async def _resolve_orders(
     listed = await selecting.list_selected(clients, named)
     selecting.report_unread(listed, named, clients.settings)
     if listed.failed:
-        raise CommandError("the orders could not be listed")
+        # The causes are on stderr already, but a script that reads the JSON error needs them too.
+        causes = [failure.sentence for failure in listed.unread] if output == "json" else []
+        raise CommandError("the orders could not be listed", more=causes)
     refs = [order.ref for order in listed.orders if selecting.Filter(named).matches(order)]
     # An empty selection is an error, except when waiting for a deletion, where it means success.
     if goal.condition and not refs:
