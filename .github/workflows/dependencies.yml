@@ -1,4 +1,5 @@
-# Dependabot cannot write the lock files, so this workflow proposes their update.
+# Dependabot cannot write the lock files, so this workflow proposes their update. It also checks them for known
+# vulnerabilities. CONTRIBUTING.md names the repository setting that it needs.
 name: Dependencies
 
 on:
@@ -10,6 +11,17 @@ permissions:
   contents: read
 
 jobs:
+  # This is a separate job, so that a finding does not block the update that may fix it.
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+      - run: pipx install pip-audit==2.10.1
+      - run: >-
+          pip-audit --strict --disable-pip --require-hashes
+          -r requirements.lock -r deploy/image/requirements.lock -r deploy/image/build.lock
+
   update:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
@@ -21,7 +33,7 @@ jobs:
       BRANCH: update-lock-files
       GH_TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - run: pipx install uv
       - run: make lock ARGS=--upgrade
       - name: Open or renew the pull request
