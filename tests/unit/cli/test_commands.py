@@ -254,11 +254,11 @@ def test_plane_commands_accept_the_same_forms_of_a_control_plane(monkeypatch, ve
     for form in ("c/mine", "mine -n c", "c/mine -n c", "controlplane/mine -n c"):
         assert run(f"plane {verb} {form}").exit_code == 0
         assert (called.call_args.kwargs["namespace"], called.call_args.kwargs["name"]) == ("c", "mine")
-    for form in ("c/mine -n d", "c/", "c/d/mine", "C/mine"):
+    for form in ("c/mine -n d", "c/d/mine", "C/mine"):
         assert run(f"plane {verb} {form}").exit_code == 2
 
 
-@pytest.mark.parametrize("plane", ["c/Mine", f"c/{'m' * 64}", f"{'c' * 64}/mine"])
+@pytest.mark.parametrize("plane", ["c/", "c/Mine", f"c/{'m' * 64}", f"{'c' * 64}/mine"])
 def test_plane_init_rejects_an_invalid_name(plane):
     assert "is not a valid name" in run(f"plane init {plane}").stderr
 

@@ -265,8 +265,6 @@ def _with_parts(entries: Sequence[Assignment], given: dict[str, Any]) -> list[As
 def _parse_plane_name(text: str, namespace_flag: str | None) -> tuple[str, str]:
     """Returns the namespace and the name for `[NAMESPACE/]NAME`, or for `controlplane/NAME` as kubectl prints it."""
     namespace, _, name = text.rpartition("/")
-    if not name:
-        raise click.UsageError(f"{text!r} is not NAMESPACE/NAME, as in my-cloud/mine.")
     if namespace.lower() in ("controlplane", "controlplane.c5c3.io") and namespace != namespace_flag:
         namespace = ""
     named = arguments.argument_or_flag("namespace", arguments.namespace(namespace), namespace_flag)
