@@ -10,6 +10,9 @@ ENV = "Env"
 CLOUD_CONF = "CloudConf"
 URL = "URL"
 
+SOURCE_SECRET = "source"  # noqa: S105
+"""The name of the Secret that is backed up and delivered, after the order's prefix."""
+
 
 class SecretMetadata(Model):
     """The labels and annotations that an order sets explicitly on its delivered Secret."""

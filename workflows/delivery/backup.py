@@ -19,6 +19,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET, SECRET
 from workflows.api.meta import Condition, is_condition_true
 from workflows.api.replay import replayed
+from workflows.api.secret import SOURCE_SECRET
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, decide_against_manifest, has_data
 from workflows.delivery import pending_backup, secret
@@ -30,8 +31,6 @@ from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Verdict, not_ready
 
 DELIVERY_READY = secret.DELIVERY_READY
-SOURCE = "source"
-"""The name of the source Secret, after the order's prefix."""
 
 DELIVERED = "Delivered"
 BACKUP_NOT_SYNCED = "BackupNotSynced"
@@ -88,7 +87,7 @@ class Delivery:
 
     @property
     def source(self) -> Body:
-        return self.children.child(SECRET, SOURCE)
+        return self.children.child(SECRET, SOURCE_SECRET)
 
     @property
     def delivered(self) -> Body:
@@ -105,7 +104,7 @@ class Delivery:
         plane = self.children.plane
         folder = self.children.marks.prefix.removesuffix("-")
         remote_key = self.layout.path.format(namespace=plane.namespace, order=folder)
-        spec = push_spec(plane, self.children.name(SOURCE), remote_key)
+        spec = push_spec(plane, self.children.name(SOURCE_SECRET), remote_key)
         return {**self.children.child(PUSH_SECRET, "backup", annotations), "spec": spec}
 
 

@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping, Sequence
 from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET
 from workflows.api.meta import Meta
 from workflows.api.orders.keystoneservice import Account
-from workflows.delivery.backup import SOURCE
+from workflows.api.secret import SOURCE_SECRET
 from workflows.delivery.external_secrets import push_spec
 from workflows.delivery.secret import delivered_name, delivered_reference
 from workflows.keystoneservice.manifests import Body, ServiceOrder, labels, metadata, prefix
@@ -46,7 +46,7 @@ def password_secret(order: ServiceOrder, generation: int) -> Body:
 
 
 def source_name(order: OrderRef) -> str:
-    return f"{prefix(order)}{SOURCE}"
+    return f"{prefix(order)}{SOURCE_SECRET}"
 
 
 def backup_name(order: OrderRef) -> str:
