@@ -11,7 +11,7 @@ CLOUD_CONF = "CloudConf"
 URL = "URL"
 
 SOURCE_SECRET = "source"  # noqa: S105
-"""The name of the Secret that is backed up and delivered, after the order's prefix."""
+"""The name of the Secret that a KeystoneService pushes to OpenBao, after the order's prefix."""
 
 
 class SecretMetadata(Model):

@@ -19,7 +19,6 @@ from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET, SECRET
 from workflows.api.meta import Condition, is_condition_true
 from workflows.api.replay import replayed
-from workflows.api.secret import SOURCE_SECRET
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, decide_against_manifest, has_data
 from workflows.delivery import pending_backup, secret
@@ -87,7 +86,7 @@ class Delivery:
 
     @property
     def source(self) -> Body:
-        return self.children.child(SECRET, SOURCE_SECRET)
+        return self.children.child(SECRET, "source")
 
     @property
     def delivered(self) -> Body:
@@ -104,7 +103,7 @@ class Delivery:
         plane = self.children.plane
         folder = self.children.marks.prefix.removesuffix("-")
         remote_key = self.layout.path.format(namespace=plane.namespace, order=folder)
-        spec = push_spec(plane, self.children.name(SOURCE_SECRET), remote_key)
+        spec = push_spec(plane, self.children.name("source"), remote_key)
         return {**self.children.child(PUSH_SECRET, "backup", annotations), "spec": spec}
 
 
