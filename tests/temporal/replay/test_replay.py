@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import re
+from unittest import mock
 
 import pytest
 from temporalio import workflow
@@ -17,6 +18,7 @@ from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.waiting import until
 from tests.temporal.replay import record
 from tests.temporal.replay.changed import ChangedKeystoneProject
+from workflows.declaration.compensations import Compensations
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.run.loop import MANY_SIGNALS
 
@@ -46,6 +48,16 @@ async def test_a_changed_step_order_is_noticed_by_a_replay() -> None:
     history, _ = stored(record.FOLDER / "becomes-ready-1.json")
     with pytest.raises(workflow.NondeterminismError):
         await replay(history, CHANGED)
+
+
+async def test_release_with_one_teardown_activity_does_not_mistake_the_first_compensation_for_it() -> None:
+    """After a rollback, it would otherwise remove the finalizer although the other compensations have not run."""
+    history, _ = stored(record.FOLDER / "compensates-a-database-2.json")
+    with (
+        mock.patch.object(Compensations, "reconcile", lambda self, _, inputs: self._execute("remove_database", inputs)),
+        pytest.raises(workflow.NondeterminismError, match="revoke_database_users"),
+    ):
+        await replay(history)
 
 
 async def failure_of(flow: Flow, run_id: str) -> str:
