@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import fields
 from pathlib import Path
 
+from typing_extensions import override
+
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import connect_management
 from activities.clients.kube.transport import Transport
@@ -17,6 +19,7 @@ _open: dict[Path, Transport] = {}
 
 
 class _Shared(Transport):
+    @override
     async def close(self) -> None:
         """Stays open for the next test."""
 

@@ -9,6 +9,8 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from typing_extensions import override
+
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from workflows.api.kinds import Kind
@@ -47,10 +49,12 @@ class Meddled(Cluster):
         self.before: Hook | None = None
         self.after: Hook | None = None
 
+    @override
     async def close(self) -> None:
         await self.watches.close()
         await self._inner.close()
 
+    @override
     async def _request(
         self,
         method: str,
@@ -86,6 +90,7 @@ class Meddled(Cluster):
             await self.after(call)
         return answer
 
+    @override
     async def watch(self, kind: Kind, *args: Any, **options: Any) -> AsyncGenerator[Object]:
         call = Call("GET", kind.plural, "", "", None)
         if self.before is not None:

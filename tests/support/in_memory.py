@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 
 import pytest
 import pytest_asyncio
+from typing_extensions import override
 
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
@@ -29,6 +30,7 @@ class _Clusters(Clusters):
         super().__init__(management, REGISTRATIONS)
         self._target = target
 
+    @override
     async def get(self, name: str) -> Cluster:
         return self._target if name == TARGET else await super().get(name)
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+from typing_extensions import override
+
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
 from activities.registry import FUNCTIONS
@@ -38,10 +40,12 @@ class Runner(StepRunner):
         super().__init__(clusters, openbao or OpenBao(), registry, FUNCTIONS, StepOptions(**options))
         vars(self).update(self.activities)
 
+    @override
     async def check(self, inputs: StepInput) -> CheckResult:
         with read_only.checking():
             return await super().check(inputs)
 
+    @override
     async def check_removal(self, inputs: StepInput) -> RemovalOutcome:
         with read_only.checking():
             return await super().check_removal(inputs)

@@ -18,6 +18,8 @@ from functools import lru_cache, reduce
 from operator import itemgetter
 from typing import Any, cast
 
+from typing_extensions import override
+
 from activities.clients.errors import ClusterError, Conflict, NotServed
 from activities.clients.kube.cluster import Cluster, Object, selector
 from activities.clients.kube.transport import Transport
@@ -60,9 +62,11 @@ class FakeApiServer(Cluster):
         self._deleted_namespaces: set[str] = set()
         self._moved = asyncio.Event()
 
+    @override
     async def close(self) -> None:
         await self.watches.close()
 
+    @override
     async def _request(
         self,
         method: str,
@@ -128,6 +132,7 @@ class FakeApiServer(Cluster):
             return self._store(place, changed, (manager, "Update"), owners_changed=True)
         return self._store(place, changed, (manager, "Update"))
 
+    @override
     async def watch(
         self,
         kind: Kind,

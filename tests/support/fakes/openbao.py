@@ -12,6 +12,8 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any, cast
 
+from typing_extensions import override
+
 from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.connection import Body, OpenBaoConnection
 from activities.clients.openbao.sessions import OpenBao, Session
@@ -58,6 +60,7 @@ class FakeOpenBao(OpenBao):
         self._issued_with: dict[str, Body] = {}
 
     @asynccontextmanager
+    @override
     async def session(
         self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float | None = None
     ) -> AsyncIterator[Any]:
@@ -77,6 +80,7 @@ class FakeOpenBao(OpenBao):
         if operation in self.refuse:
             raise self.refuse[operation]
 
+    @override
     def _open(self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float) -> OpenBaoConnection:
         connection = _Wire(self, bao, seconds, until)
         connection.login(bao.mount)
@@ -186,6 +190,7 @@ class _Wire(OpenBaoConnection):
         super().__init__(bao, cast(Any, None), "jwt", seconds, until)
         self._engine = engine
 
+    @override
     def _send_following_redirect(self, method: str, path: str, body: Body | None, seconds: float) -> tuple[int, bytes]:
         if not self._engine.up:
             raise ConnectionRefusedError("connection refused")

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from typing_extensions import override
+
 from activities.step.runner import CheckResult, StepRunner
 from tests.support.flows.world import Dictated, FakeWorld, found, raised
 from workflows.api.kinds import MARIADB_DATABASE
@@ -74,6 +76,7 @@ class FakeDatabase(Dictated):
     async def remove_database(self, inputs: StepInput) -> RemovalOutcome:
         return found(self._world.remove)
 
+    @override
     async def check(self, inputs: StepInput) -> CheckResult:
         return self.looked(self._both())
 

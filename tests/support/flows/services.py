@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from temporalio.exceptions import ApplicationError
+from typing_extensions import override
 
 from activities.step.errors import as_application_errors
 from activities.step.runner import CheckResult, StepRunner
@@ -132,6 +133,7 @@ class FakeService(Dictated):
     async def remove_registration(self, inputs: StepInput) -> RemovalOutcome:
         return found(self._world.remove)
 
+    @override
     async def check(self, inputs: StepInput) -> CheckResult:
         return self.looked(self._both(inputs), due=self._world.nudged)
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from typing_extensions import override
+
 from activities.clients.kube.clusters import Clusters, Registration
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.things import NOW, order
@@ -20,12 +22,15 @@ class Registered(Clusters):
         super().__init__(FakeApiServer(), "clusters")
         self.targets = targets
 
+    @override
     async def get(self, name: str) -> FakeApiServer:
         return self.targets[name] if name else self.management
 
+    @override
     async def registrations(self) -> list[Registration]:
         return [Registration(str(age), name) for age, name in enumerate(self.targets)]
 
+    @override
     async def registration(self, name: str) -> Body:
         return {"metadata": {"name": name}, "data": {}}
 

@@ -13,6 +13,8 @@ from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import urlencode
 
+from typing_extensions import override
+
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.responses import error_of
 from deploy.local import kube
@@ -35,6 +37,7 @@ class RealServer(FakeApiServer):
         self._times: dict[tuple[str, str], str] = {}
         self.product = _Product(self, Api(kube.kubeconfig(stack, "management", "operator")))
 
+    @override
     async def _request(self, method: str, *args: Any, **kwargs: Any) -> Object:
         if method == "GET":
             return await super()._request(method, *args, **kwargs)
@@ -77,6 +80,7 @@ class RealServer(FakeApiServer):
             for plural, namespace in {place[:2] for place in self.objects}:
                 self._relist(plural, namespace)
 
+    @override
     async def close(self) -> None:
         """Removes what the story left, so that the next one can use the namespaces."""
         await super().close()
@@ -126,8 +130,10 @@ class _Product(FakeApiServer):
         super().__init__()
         self._server, self._login, self.watches = server, login, server.watches
 
+    @override
     async def _request(self, *args: Any, **kwargs: Any) -> Object:
         return self._server.send(self._login, *args, **kwargs)
 
+    @override
     def watch(self, *args: Any, **kwargs: Any) -> Any:
         return self._server.watch(*args, **kwargs)
