@@ -44,7 +44,7 @@ class Health:
                 return [self.phase]
             age = time.monotonic() - self.leader.read_at
             return [f"the leader election Lease was last seen {age:.0f} s ago"] if age > self.queue_seconds else []
-        why = self.engine.stale(self.fresh_seconds)
+        why = self.engine.describe_stale_streams(self.fresh_seconds)
         if (oldest := self.engine.queue.oldest) > self.queue_seconds:
             why.append(f"a signal has been pending for {oldest:.0f} s: Temporal has not accepted it")
         return why
@@ -63,7 +63,7 @@ async def serve(bind: tuple[str | None, int], health: Health, metrics: Metrics) 
         why = health.why_not_ready()
         snapshot = health.engine.status() if health.engine else GaugeValues()
         clusters = {name: "listening" if ok else "unusable registration" for name, ok in snapshot.clusters.items()}
-        clusters |= {name: f"registered twice: served as {served}" for name, served in snapshot.doubles}
+        clusters |= {name: f"registered twice: served as {served}" for name, served in snapshot.duplicate_orders}
         body = {
             "ready": not why,
             "why": why,

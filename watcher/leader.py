@@ -184,7 +184,7 @@ class Leader:
         spec = lease.get("spec") or {}
         holder = spec.get("holderIdentity") or ""
         is_new_holder = holder not in ("", self._holder)
-        if is_new_holder and Installation.of(lease).is_run and not self.installation.is_run:
+        if is_new_holder and Installation.from_lease(lease).is_run and not self.installation.is_run:
             _log.warning("%s (a `c5c3-orders run` process) is reconciling the orders: waiting for it to stop", holder)
         self._holder = holder
         self._holders_duration = spec.get("leaseDurationSeconds") or self._duration

@@ -41,7 +41,7 @@ class GaugeValues:
 
     stream_ages: dict[tuple[str, str], float] = field(default_factory=dict)
     clusters: dict[str, bool] = field(default_factory=dict)
-    doubles: Mapping[tuple[str, str], int] = field(default_factory=dict)
+    duplicate_orders: Mapping[tuple[str, str], int] = field(default_factory=dict)
     orders: Mapping[tuple[str, bool, str], int] = field(default_factory=dict)
     unready: dict[tuple[str, str], float] = field(default_factory=dict)
     deletions: dict[tuple[str, str], float] = field(default_factory=dict)
@@ -105,7 +105,8 @@ _gauge(
     "c5c3_watcher_cluster_duplicate_orders",
     "Orders on a cluster that is registered twice, by duplicate name and name in use",
     lambda snapshot: (
-        Observation(count, {"cluster": name, "served_as": served}) for (name, served), count in snapshot.doubles.items()
+        Observation(count, {"cluster": name, "served_as": served})
+        for (name, served), count in snapshot.duplicate_orders.items()
     ),
 )  # fmt: skip
 _gauge("c5c3_watcher_pending_rings", "Signals not yet accepted by Temporal", lambda s: [Observation(s.pending)])

@@ -39,13 +39,13 @@ _POLL_SECONDS = 1.0
 
 
 async def check_cluster(
-    cluster: Cluster, settings: WorkerSettings, registry: Registry, *, patience: float | None = None
+    cluster: Cluster, settings: WorkerSettings, registry: Registry, *, timeout: float | None = None
 ) -> None:
     """Raises CannotStart if a required kind cannot be read, or if CobaltCore is serving the same cluster."""
-    if patience is None:
-        patience = startup_patience()
-    await _wait_for_cluster(cluster, settings, patience)
-    await retry_transient_errors(partial(_check_kinds_and_cobaltcore, cluster, settings, registry), patience=patience)
+    if timeout is None:
+        timeout = startup_patience()
+    await _wait_for_cluster(cluster, settings, timeout)
+    await retry_transient_errors(partial(_check_kinds_and_cobaltcore, cluster, settings, registry), timeout=timeout)
 
 
 async def _check_kinds_and_cobaltcore(cluster: Cluster, settings: WorkerSettings, registry: Registry) -> None:
@@ -66,11 +66,11 @@ async def _check_kinds_and_cobaltcore(cluster: Cluster, settings: WorkerSettings
         await _check_cobaltcore_stopped(cluster, settings.reference_namespace)
 
 
-async def _wait_for_cluster(cluster: Cluster, settings: WorkerSettings, patience: float) -> None:
-    """Waits up to `patience` seconds for an API server that is still starting."""
+async def _wait_for_cluster(cluster: Cluster, settings: WorkerSettings, timeout: float) -> None:
+    """Waits up to `timeout` seconds for an API server that is still starting."""
     request = partial(cluster.get, LEASE, settings.reference_namespace, REFERENCE_LEASE)
     try:
-        await retry_transient_errors(request, patience=patience, pause=_POLL_SECONDS, longest_pause=_POLL_SECONDS)
+        await retry_transient_errors(request, timeout=timeout, pause=_POLL_SECONDS, longest_pause=_POLL_SECONDS)
     except ClusterError as error:
         where = f"the kubeconfig {settings.kubeconfig}" if settings.kubeconfig else "the pod's ServiceAccount"
         if error.status == 403:
@@ -113,9 +113,9 @@ async def _check_cobaltcore_stopped(cluster: Cluster, namespace: str) -> None:
 
 
 async def wait_for_standalone_handover(
-    cluster: Cluster, settings: WorkerSettings, waiting: Callable[[str], None]
+    cluster: Cluster, settings: WorkerSettings, on_wait: Callable[[str], None]
 ) -> None:
-    """Waits while the watcher's Lease belongs to a `c5c3-orders run`, and calls `waiting` with the reason.
+    """Waits while the watcher's Lease belongs to a `c5c3-orders run`, and calls `on_wait` with the reason.
 
     It also waits if that `run` has stopped, because it can start again until our watcher has taken the Lease.
     """
@@ -130,7 +130,7 @@ async def wait_for_standalone_handover(
         serving = await retry_transient_errors(read, pause=_POLL_SECONDS, longest_pause=_POLL_SECONDS)
         if serving is None or not serving.is_run:
             return
-        waiting(why)
+        on_wait(why)
         if attempt % 60 == 0:
             _log.warning("waiting, because %s", why)
         await asyncio.sleep(_POLL_SECONDS)

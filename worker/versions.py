@@ -22,7 +22,7 @@ _POLL_SECONDS = 30.0
 _FIRST_POLL_SECONDS = 3.0
 
 
-async def log_routing_changes(client: Callable[[], Client], deployment: str, build: str) -> None:
+async def log_routing_changes(client: Callable[[], Client], deployment: str, build_id: str) -> None:
     """Logs whenever this worker version starts or stops getting orders. `client` returns the current client."""
     logged = ""
     served = False
@@ -30,7 +30,7 @@ async def log_routing_changes(client: Callable[[], Client], deployment: str, bui
     while True:
         await asyncio.sleep(pause)
         try:
-            level, message = await _describe_routing(client(), deployment, build, served)
+            level, message = await _describe_routing(client(), deployment, build_id, served)
         except RPCError as error:
             if error.status in (RPCStatusCode.UNIMPLEMENTED, RPCStatusCode.PERMISSION_DENIED):
                 _log.warning("Temporal does not report which worker version is current: %s", error.message)
@@ -47,20 +47,20 @@ async def log_routing_changes(client: Callable[[], Client], deployment: str, bui
         pause = _POLL_SECONDS
 
 
-async def _describe_routing(client: Client, deployment: str, build: str, served: bool) -> tuple[int, str]:
+async def _describe_routing(client: Client, deployment: str, build_id: str, served: bool) -> tuple[int, str]:
     answer = await client.workflow_service.describe_worker_deployment(
         DescribeWorkerDeploymentRequest(namespace=client.namespace, deployment_name=deployment),
         timeout=timedelta(seconds=10),
     )
     routing = answer.worker_deployment_info.routing_config
-    mine = f"version {build} of worker deployment {deployment}"
-    if routing.current_deployment_version.build_id == build:
+    mine = f"version {build_id} of worker deployment {deployment}"
+    if routing.current_deployment_version.build_id == build_id:
         return (
             logging.INFO,
             f"{mine} is current: it receives all orders that are not routed to a ramping version (one in"
             " a gradual rollout)",
         )
-    if routing.ramping_deployment_version.build_id == build:
+    if routing.ramping_deployment_version.build_id == build_id:
         return logging.INFO, f"{mine} is ramping: it receives {routing.ramping_version_percentage:g}% of the orders"
     current = routing.current_deployment_version.build_id
     instead = f"version {current} is" if current else "unversioned workers are"
@@ -69,6 +69,6 @@ async def _describe_routing(client: Client, deployment: str, build: str, served:
     where = f"--address {client.service_client.config.target_host} --namespace {client.namespace}"
     return logging.WARNING, (
         f"{mine} receives no orders, because {instead} current: run"
-        f" `temporal worker deployment set-current-version {where} --deployment-name {deployment} --build-id {build}`"
-        " unless a worker controller manages the versions"
+        f" `temporal worker deployment set-current-version {where} --deployment-name {deployment} --build-id"
+        f" {build_id}` unless a worker controller manages the versions"
     )

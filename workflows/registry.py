@@ -56,4 +56,4 @@ def served_kinds(plane_namespaces: Collection[str] | None, *, rotations: bool) -
     rotations         False leaves CredentialRotations to CobaltCore
     """
     registry = REGISTRY if plane_namespaces is None else with_planes(plane_namespaces)
-    return registry if rotations else registry.leaving(CredentialRotation.kind.resource)
+    return registry if rotations else registry.without_kind(CredentialRotation.kind.resource)

@@ -143,16 +143,16 @@ class CredentialRejected(OpenStackError):
 
 
 @contextmanager
-def error_context(purpose: str, if_denied: str = "") -> Iterator[None]:
+def error_context(purpose: str, denial_hint: str = "") -> Iterator[None]:
     """Puts the purpose, if any, before the text of a `ClusterError` raised in the block.
 
-    if_denied  advice to append if an admission policy has denied the request
+    denial_hint  advice to append if an admission policy has denied the request
     """
     try:
         yield
     except ClusterError as error:
         if purpose:
             error.args = (f"{purpose}: {error}",)
-        if if_denied and error.denied:
-            error.args = (f"{str(error).rstrip().removesuffix('.')}. {if_denied}",)
+        if denial_hint and error.denied:
+            error.args = (f"{str(error).rstrip().removesuffix('.')}. {denial_hint}",)
         raise

@@ -21,7 +21,7 @@ _openbao = metrics.get_meter("c5c3.openbao").create_histogram(
 @contextmanager
 def openbao_request(method: str) -> Iterator[Callable[[int], None]]:
     """Times one request. Yields a function to call with the response's status."""
-    begun = time.perf_counter()
+    started_at = time.perf_counter()
     code = "none"
 
     def answered(status: int) -> None:
@@ -31,4 +31,4 @@ def openbao_request(method: str) -> Iterator[Callable[[int], None]]:
     try:
         yield answered
     finally:
-        _openbao.record(time.perf_counter() - begun, {"method": method, "code": code})
+        _openbao.record(time.perf_counter() - started_at, {"method": method, "code": code})

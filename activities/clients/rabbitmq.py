@@ -92,7 +92,7 @@ def _classify_tls_error(error: BaseException) -> BrokerUnreachable | None:
     return None
 
 
-async def log_in(to: Address, vhost: str, user: str, password: str, trust: TlsVerification | None) -> None:
+async def log_in(address: Address, vhost: str, user: str, password: str, trust: TlsVerification | None) -> None:
     """Checks a password by opening and closing the vhost. Raises `BrokerLoginRejected` or `BrokerUnreachable`.
 
     It uses the AMQP library of oslo.messaging, so that it behaves like the order's clients. Like them, it trusts the
@@ -101,9 +101,9 @@ async def log_in(to: Address, vhost: str, user: str, password: str, trust: TlsVe
     tls: dict[str, object] | bool = False
     if trust is not None:
         context = {"cadata": trust.ascii or None, "check_hostname": True}
-        tls = {"context": context, "server_hostname": trust.server_name or to.host}
+        tls = {"context": context, "server_hostname": trust.server_name or address.host}
     limits = dict.fromkeys(("connect_timeout", "read_timeout", "write_timeout"), SECONDS)
-    connection = amqp.Connection(str(to), user, password, virtual_host=vhost, ssl=tls, **limits)
+    connection = amqp.Connection(str(address), user, password, virtual_host=vhost, ssl=tls, **limits)
 
     def open_and_close() -> None:
         try:

@@ -19,35 +19,39 @@ from workflows.reconcile.ownership import OwnershipMarks
 
 def with_next_password(values: Values) -> Values:
     """Returns the values with another password, because a policy may deny only changes."""
-    return {**values, "password": passwords.new()}
+    return {**values, "password": passwords.generate()}
 
 
 async def apply(
-    cluster: ClusterReader, secret: Object, marks: OwnershipMarks, seen: Observed, if_denied: str = ""
+    cluster: ClusterReader, secret: Object, marks: OwnershipMarks, observed: Observed, denial_hint: str = ""
 ) -> str:
     """Tries to apply the manifest of an order's Secret, which may be missing."""
-    live = seen.of(secret)
-    if live is not None and not marks.own(live.metadata):
+    live = observed.get(secret)
+    if live is not None and not marks.owns(live.metadata):
         return describe_foreign(secret)
-    return await _attempt(lambda: cluster.apply(SECRET, secret, force=True, dry_run=True), secret, seen, if_denied)
+    return await _attempt(
+        lambda: cluster.apply(SECRET, secret, force=True, dry_run=True), secret, observed, denial_hint
+    )
 
 
-async def patch(cluster: ClusterReader, secret: Object, seen: Observed, if_denied: str) -> str:
+async def patch(cluster: ClusterReader, secret: Object, observed: Observed, denial_hint: str) -> str:
     """Tries to merge the manifest into an existing Secret. Unlike an apply, that can remove another manager's keys."""
     change = {"metadata": secret["metadata"], "data": secret["data"]}
-    return await _attempt(lambda: cluster.patch(*ObjectKey.of(secret), change, dry_run=True), secret, seen, if_denied)
+    return await _attempt(
+        lambda: cluster.patch(*ObjectKey.of(secret), change, dry_run=True), secret, observed, denial_hint
+    )
 
 
 def describe_foreign(secret: Body) -> str:
     return f"{mention(secret)} is not owned by this order"
 
 
-async def _attempt(request: Callable[[], Awaitable[Object]], secret: Body, seen: Observed, if_denied: str) -> str:
-    live = seen.of(secret)
+async def _attempt(request: Callable[[], Awaitable[Object]], secret: Body, observed: Observed, denial_hint: str) -> str:
+    live = observed.get(secret)
     if live is not None and live.immutable:
         return f"{mention(secret)} is immutable; delete it, and the operator will recreate it"
     try:
-        with error_context(f"A dry-run write of {mention(secret)} failed", if_denied):
+        with error_context(f"A dry-run write of {mention(secret)} failed", denial_hint):
             await request()
     except ClusterError as error:
         if error.transient:

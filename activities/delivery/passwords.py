@@ -8,7 +8,7 @@ import secrets
 _CHARACTER_CLASSES = ("[a-z]", "[A-Z]", "[0-9]", "[_-]")
 
 
-def new() -> str:
+def generate() -> str:
     """Returns 32 random bytes as URL-safe base64 without padding: 43 characters of `[A-Za-z0-9_-]`.
 
     Every character class occurs, because Keystone's `password_regex` may require that.

@@ -57,30 +57,30 @@ async def with_allowed_namespaces(ctx: StepContext) -> ControlPlane:
     return with_namespace_lists(ctx.plane, (), allowed_namespaces(raw["spec"]) if raw else ())
 
 
-async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> MissingStores:
+async def write_stores(ctx: StepContext, desired: Sequence[Body]) -> MissingStores:
     """Writes the missing and the changed objects. A namespace that rejects them does not stop the others."""
     try:
-        due = await _objects_to_write(ctx, wanted)
+        due = await _objects_to_write(ctx, desired)
     except ClusterError as error:
         if error.transient:
             raise
         return MissingStores(f"{MISSING_STORES} {error}.", REFRESH_SECONDS)
 
-    pending: dict[str, list[Body]] = {}
+    pending_stores: dict[str, list[Body]] = {}
     for body in due:
-        pending.setdefault(body["metadata"]["namespace"], []).append(body)
-    errors = {} if ctx.read_only else await _write_pending_stores(ctx, pending)
+        pending_stores.setdefault(body["metadata"]["namespace"], []).append(body)
+    errors = {} if ctx.read_only else await _write_pending_stores(ctx, pending_stores)
 
-    if not (pending or errors):
+    if not (pending_stores or errors):
         return MissingStores()
-    requeue_after = WAIT_SECONDS if pending else REFRESH_SECONDS
-    writes = tuple(write(WriteOperation.APPLY, bodies[0]) for bodies in pending.values())
-    return MissingStores(_describe_missing_stores(len(pending), errors), requeue_after, writes)
+    requeue_after = WAIT_SECONDS if pending_stores else REFRESH_SECONDS
+    writes = tuple(write(WriteOperation.APPLY, bodies[0]) for bodies in pending_stores.values())
+    return MissingStores(_describe_missing_stores(len(pending_stores), errors), requeue_after, writes)
 
 
-async def _objects_to_write(ctx: StepContext, wanted: Sequence[Body]) -> list[Body]:
+async def _objects_to_write(ctx: StepContext, desired: Sequence[Body]) -> list[Body]:
     """Returns the objects that are missing, or are the ControlPlane's own and differ from their manifest."""
-    due = {ObjectKey.of(body): body for body in wanted}
+    due = {ObjectKey.of(body): body for body in desired}
     marks = ctx.marks
     for kind, name in dict.fromkeys((key.kind, key.name) for key in due):
         async with aclosing(ctx.management.pages(kind, name=name)) as pages:
@@ -95,14 +95,14 @@ async def _objects_to_write(ctx: StepContext, wanted: Sequence[Body]) -> list[Bo
     return list(due.values())
 
 
-async def _write_pending_stores(ctx: StepContext, pending: dict[str, list[Body]]) -> dict[str, str]:
-    """Writes the store of each namespace in `pending`, until the step's deadline is near.
+async def _write_pending_stores(ctx: StepContext, pending_stores: dict[str, list[Body]]) -> dict[str, str]:
+    """Writes the store of each namespace in `pending_stores`, until the step's deadline is near.
 
-    It removes the namespaces that it has tried from `pending`, and returns the errors by namespace.
+    It removes the namespaces that it has tried from `pending_stores`, and returns the errors by namespace.
     """
     errors = {}
     # Shuffle, because in a fixed order many failing namespaces could use up every step and starve the rest.
-    queue = random.sample(list(pending), len(pending))
+    queue = random.sample(list(pending_stores), len(pending_stores))
     # Put the ControlPlane's namespace last, so that it is popped first. All other namespaces depend on its store.
     queue.sort(key=lambda namespace: namespace == ctx.plane.namespace)
 
@@ -110,7 +110,7 @@ async def _write_pending_stores(ctx: StepContext, pending: dict[str, list[Body]]
         while queue and ctx.seconds_left > _RESERVE_SECONDS:
             namespace = queue.pop()
             try:
-                await _write_store(ctx, pending.pop(namespace))
+                await _write_store(ctx, pending_stores.pop(namespace))
             except ClusterError as error:
                 if error.transient:
                     raise
@@ -127,15 +127,15 @@ async def _write_store(ctx: StepContext, bodies: Sequence[Body]) -> None:
         await projection.drive(partial(_decide_store, ctx, bodies))
 
 
-def _decide_store(ctx: StepContext, bodies: Sequence[Body], seen: Observed) -> RemovalDecision:
+def _decide_store(ctx: StepContext, bodies: Sequence[Body], observed: Observed) -> RemovalDecision:
     """Returns the writes that create or update a store's objects. Objects of another owner are left alone."""
-    return RemovalDecision(writes=writes_of([decide_against_manifest(body, ctx.marks, seen) for body in bodies]))
+    return RemovalDecision(writes=writes_of([decide_against_manifest(body, ctx.marks, observed) for body in bodies]))
 
 
-def _describe_missing_stores(pending: int, errors: dict[str, str]) -> str:
+def _describe_missing_stores(pending_count: int, errors: dict[str, str]) -> str:
     parts = [f"in namespace {namespace}: {errors[namespace]}" for namespace in sorted(errors)[:_MOST_NAMED]]
     if len(errors) > _MOST_NAMED:
         parts.append(f"{len(errors) - _MOST_NAMED} more could not be written")
-    if pending:
-        parts.append(f"{pending} still to be written")
+    if pending_count:
+        parts.append(f"{pending_count} still to be written")
     return f"{MISSING_STORES} {'; '.join(parts)}."

@@ -116,11 +116,11 @@ async def _unblock_store_deletion(ctx: StepContext, namespace: str) -> None:
         return
     body = reference(PUSH_SECRET, namespace, f"{ctx.marks.prefix}backup")
 
-    def decide(seen: Observed) -> RemovalDecision:
-        push = seen.of(body)
-        if push is None or not ctx.marks.own(push.metadata):
+    def decide(observed: Observed) -> RemovalDecision:
+        push_secret = observed.get(body)
+        if push_secret is None or not ctx.marks.owns(push_secret.metadata):
             return RemovalDecision()
-        return RemovalDecision(writes=unblock_store_deletion(push))
+        return RemovalDecision(writes=unblock_store_deletion(push_secret))
 
     async with await ctx.projection() as projection:
         await projection.get(body)
@@ -131,16 +131,16 @@ async def _unblock_store_deletion(ctx: StepContext, namespace: str) -> None:
 
 async def _trigger_store_recheck(ctx: StepContext, store: Child) -> None:
     """Makes External Secrets check a failing store again. Of all orders that wait for it, the first one writes."""
-    seen = (await ctx.projection()).seen
-    if EXTERNAL_SECRETS.is_retried(store, seen.now):
-        ctx.retries.going_on = True
-    for due in EXTERNAL_SECRETS.wake(store, seen, removing=False):
+    observed = (await ctx.projection()).observed
+    if EXTERNAL_SECRETS.is_retried(store, observed.now):
+        ctx.retries.in_progress = True
+    for next_write in EXTERNAL_SECRETS.wake(store, observed, is_teardown=False):
         if ctx.read_only:
             ctx.note_skipped_write()
             continue
-        meta = {**due.body["metadata"], "resourceVersion": store.metadata.resource_version}
+        meta = {**next_write.body["metadata"], "resourceVersion": store.metadata.resource_version}
         with suppress(Conflict):
-            await ctx.writer.patch(*due.key, {"metadata": meta})
+            await ctx.writer.patch(*next_write.key, {"metadata": meta})
 
 
 @implements(PUSHES)
@@ -148,18 +148,18 @@ async def mark_stranded_push_secrets(ctx: StepContext, projection: Projection) -
     """Marks the order's deleted PushSecrets whose copy in OpenBao can no longer be deleted."""
     # Without the ControlPlane this check is not repeated, so skip the grace period in which the store could return.
     last = ctx.plane_is_gone
-    for push in overdue_pushes(ctx.marks, projection.seen, timedelta() if last else STORE_GRACE):
-        if await is_stranded(ctx.management, push, last=last):
-            projection.mark_stranded(push)
+    for push_secret in overdue_pushes(ctx.marks, projection.observed, timedelta() if last else STORE_GRACE):
+        if await is_stranded(ctx.management, push_secret, is_final_check=last):
+            projection.mark_stranded(push_secret)
 
 
-async def is_stranded(cluster: ClusterReader, push: Child, *, last: bool = False) -> bool:
+async def is_stranded(cluster: ClusterReader, push_secret: Child, *, is_final_check: bool = False) -> bool:
     """True if the PushSecret can never delete its copy, because its store is gone or can never work again.
 
-    last  this is the final check, so any store in a terminating namespace counts as gone
+    is_final_check  this is the final check, so any store in a terminating namespace counts as gone
     """
-    namespace = push.metadata.namespace
-    for ref in push.spec.get("secretStoreRefs") or ():
+    namespace = push_secret.metadata.namespace
+    for ref in push_secret.spec.get("secretStoreRefs") or ():
         kind = STORE_KINDS.get(ref.get("kind") or SECRET_STORE.kind)
         if kind is None or not ref.get("name"):
             # Only External Secrets can resolve this reference, so assume that the store still exists.
@@ -168,7 +168,7 @@ async def is_stranded(cluster: ClusterReader, push: Child, *, last: bool = False
             if not await _is_terminating(cluster, namespace):
                 return False
             # Missing credentials cannot be recreated in a terminating namespace.
-            return last or await _lacks_credentials(cluster, store, namespace)
+            return is_final_check or await _lacks_credentials(cluster, store, namespace)
     return True
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass, replace
 
-from activities.delivery.backup import Values, read_value, text_of
+from activities.delivery.backup import Values, decode_value, read_value
 from activities.step.context import StepContext
 from workflows.api.kinds import SECRET
 from workflows.api.secret import LoginSecretSpec
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.delivery.secret import delivered_name
 from workflows.logins import formats, legacy
 from workflows.logins.clouds import CACERT, DOCUMENT, Cloud
@@ -19,20 +19,20 @@ from workflows.logins.clouds import CACERT, DOCUMENT, Cloud
 class ClientEndpoint:
     """Describes how the clients that read an order's Secret reach Keystone.
 
-    block      the order's `secret` block, which asks for additional formats
-    authority  Keystone's own CA certificate, or empty
+    secret_spec  the order's `secret` block, which asks for additional formats
+    ca_pem       Keystone's own CA certificate, or empty
     """
 
     cloud: Cloud
-    block: LoginSecretSpec | None
-    authority: str
+    secret_spec: LoginSecretSpec | None
+    ca_pem: str
 
-    def additional(self, login: Values) -> Values:
+    def additional_values(self, login: Values) -> Values:
         """Returns the keys that the Secret has beside the login, such as other formats of it."""
-        return formats.additional_secret_values(self.cloud, login, self.block, self.authority)
+        return formats.additional_secret_values(self.cloud, login, self.secret_spec, self.ca_pem)
 
 
-async def read_secret(ctx: StepContext, children: Manifests, suffix: str, key: str) -> str:
+async def read_secret(ctx: StepContext, children: ChildManifests, suffix: str, key: str) -> str:
     """Reads a password or an application credential's secret from a child Secret, as `read_value` does.
 
     A `clouds.yaml` also needs Keystone's CA, so that is fetched concurrently, and `read_keystone_ca` then sends no
@@ -43,24 +43,24 @@ async def read_secret(ctx: StepContext, children: Manifests, suffix: str, key: s
 
 
 async def read_client_endpoint(
-    ctx: StepContext, block: LoginSecretSpec | None, secret: str, source_namespace: str
+    ctx: StepContext, secret_spec: LoginSecretSpec | None, secret: str, source_namespace: str
 ) -> ClientEndpoint:
     """Reads how the order's clients reach Keystone.
 
     secret            the password, or the application credential's secret
     source_namespace  the namespace of the order's source Secret, which has the login that was delivered last
     """
-    cloud = Cloud.of(ctx.plane, ctx.inputs.ref.cluster)
-    authority = await _ca_to_deliver(ctx)
+    cloud = Cloud.from_plane(ctx.plane, ctx.inputs.ref.cluster)
+    ca_pem = await _ca_to_deliver(ctx)
     # Ignore a `secret` block that only sets metadata, so that adding a label does not change the Secret's data and
     # restart workloads.
-    if block is not None and not block.has_only_metadata:
-        ca_file = block.ca_file if authority else ""
-        cloud = replace(cloud, name=block.cloud_name or cloud.name, ca_file=ca_file)
+    if secret_spec is not None and not secret_spec.has_only_metadata:
+        ca_file = secret_spec.ca_file if ca_pem else ""
+        cloud = replace(cloud, name=secret_spec.cloud_name or cloud.name, ca_file=ca_file)
     elif not ctx.plane.external and cloud.interface != "internal":
         source = await ctx.management.get(SECRET, source_namespace, ctx.children.name("source"))
-        cloud = legacy.with_delivered_interface(cloud, text_of(source, DOCUMENT), secret)
-    return ClientEndpoint(cloud, block, authority)
+        cloud = legacy.with_delivered_interface(cloud, decode_value(source, DOCUMENT), secret)
+    return ClientEndpoint(cloud, secret_spec, ca_pem)
 
 
 async def read_keystone_ca(ctx: StepContext) -> str | None:
@@ -72,19 +72,19 @@ async def read_keystone_ca(ctx: StepContext) -> str | None:
     _, bundle = plane.keystone_bundle
     if bundle.name:
         secret = await ctx.read_once(ctx.management, SECRET, plane.namespace, bundle.name)
-        return text_of(secret, bundle.key or "ca.crt") or None
+        return decode_value(secret, bundle.key or "ca.crt") or None
     if plane.keystone_id:
         # The admin credential that the ControlPlane has verified uses no CA bundle, so there is none to return.
         return ""
     secret = await ctx.read_once(ctx.management, SECRET, plane.namespace, plane.cred_ref["secretName"])
-    return None if secret is None else text_of(secret, CACERT)
+    return None if secret is None else decode_value(secret, CACERT)
 
 
 async def _ca_to_deliver(ctx: StepContext) -> str:
     """Returns the CA certificate to deliver. While the plane's is missing, the delivered Secret keeps its own."""
-    authority = await read_keystone_ca(ctx)
-    if authority is not None:
-        return authority
+    ca_pem = await read_keystone_ca(ctx)
+    if ca_pem is not None:
+        return ca_pem
     ref = ctx.inputs.ref
-    delivered = await ctx.home.get(SECRET, ref.namespace, delivered_name(ref))
-    return text_of(delivered, CACERT)
+    delivered = await ctx.order_cluster.get(SECRET, ref.namespace, delivered_name(ref))
+    return decode_value(delivered, CACERT)

@@ -21,19 +21,19 @@ async def ask_keystone(ctx: StepContext, request: InspectionInput) -> Inspection
     """Asks Keystone, if that is due, whether the order's resources were changed by hand, and reports such changes."""
     assert ctx.kind.inspection is not None, "only a kind that declares it is inspected"
     inquiry = decide.DriftCheck(request, ctx.kind.inspection, ctx.children)
-    kinds = {children.resource for children in ctx.kind.children}.intersection(decide.KINDS)
+    kinds = {declaration.resource for declaration in ctx.kind.children}.intersection(decide.KINDS)
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, {*kinds, proof_kind(ctx.plane)})
         # Use the scheduled time as the inspection's ID, so that a retry of this activity continues
         # with the same probes.
-        state = inquiry.start_if_due(activity.info().scheduled_time.isoformat(), projection.seen)
-        reply = InspectionProgress()
+        state = inquiry.start_if_due(activity.info().scheduled_time.isoformat(), projection.observed)
+        progress = InspectionProgress()
         if state.id:
-            reply = await projection.drive(partial(inquiry.reply, state))
-        if not reply.linger:
-            if reply.findings and inquiry.inspection.claims:
+            progress = await projection.drive(partial(inquiry.progress, state))
+        if not progress.linger:
+            if progress.findings and inquiry.inspection.claims:
                 await projection.list(ctx.plane.namespace, {LEASE})
-            await projection.drive(partial(inquiry.final_writes, reply))
+            await projection.drive(partial(inquiry.final_writes, progress))
             if state.id:
-                state = decide.finish_inspection(state, reply, projection.seen.now)
-        return InspectionResult(verdicts=inquiry.verdicts(state, projection.seen), state=state)
+                state = decide.finish_inspection(state, progress, projection.observed.now)
+        return InspectionResult(verdicts=inquiry.verdicts(state, projection.observed), state=state)

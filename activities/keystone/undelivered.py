@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
-from activities.delivery.backup import read_value, text_of
+from activities.delivery.backup import decode_value, read_value
 from activities.step.context import StepContext
 from workflows.api.kinds import KORC_USER, SECRET
 from workflows.delivery.secret import delivered_name, delivered_reference
@@ -22,7 +22,7 @@ async def deliver_if_replaced(
     ctx: StepContext,
     decision: Decision,
     generation: int | None,
-    seen: Observed,
+    observed: Observed,
     deliver: Callable[[StepContext], Awaitable[Decision]],
 ) -> Decision:
     """Runs the delivery's step if the workflow will skip it, and the delivered password has been replaced.
@@ -31,7 +31,7 @@ async def deliver_if_replaced(
 
     generation  the password's generation in the status fields of `decision`
     """
-    if decision.verdict.status or not await _is_undelivered(ctx, generation, seen):
+    if decision.verdict.status or not await _is_undelivered(ctx, generation, observed):
         return decision
     delivery = await deliver(replace(ctx, inputs=ctx.inputs.with_status(decision.fields)))
     if delivery.verdict.status:
@@ -42,10 +42,10 @@ async def deliver_if_replaced(
     return replace(decision, verdict=decision.verdict.model_copy(update={"message": message}))
 
 
-async def _is_undelivered(ctx: StepContext, generation: int | None, seen: Observed) -> bool:
+async def _is_undelivered(ctx: StepContext, generation: int | None, observed: Observed) -> bool:
     """True if Keystone has this generation's password, and the delivered Secret has another one."""
     ref = ctx.inputs.ref
-    user = ctx.children.own(KORC_USER, "user", seen)
+    user = ctx.children.find_owned(KORC_USER, "user", observed)
     if user is None or user.deleting or generation != passwords.generation_of(user):
         return False
     if generation == 1:
@@ -53,9 +53,9 @@ async def _is_undelivered(ctx: StepContext, generation: int | None, seen: Observ
         return False
     if not passwords.is_current_applied(ctx.children, user):
         return False
-    if passwords.is_unusable(ctx.children, user, delivered_reference(ref), seen):
+    if passwords.is_unusable(ctx.children, user, delivered_reference(ref), observed):
         return False
-    delivered = text_of(await ctx.home.get(SECRET, ref.namespace, delivered_name(ref)), "password")
+    delivered = decode_value(await ctx.order_cluster.get(SECRET, ref.namespace, delivered_name(ref)), "password")
     if not delivered:
         return False
     return delivered != await read_value(ctx, ctx.children, f"{passwords.STEM}{generation}", "password")

@@ -13,7 +13,7 @@ from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import Object
 from activities.clients.openbao.stores import openbao_address_in_store
 from activities.delivery import plane_stores
-from activities.delivery.backup import fingerprints, text_of, with_values
+from activities.delivery.backup import decode_value, fingerprints, with_values
 from activities.keystone.logins import read_keystone_ca
 from activities.projection import claims
 from activities.projection.projection import Projection
@@ -23,7 +23,7 @@ from workflows.api import probed_login
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, MARIADB, SECRET
 from workflows.api.meta import Condition, Meta, find_condition, parse_conditions
 from workflows.api.openbao import CLIENT, CLIENT_KEYS, OpenBaoAddress
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.controlplane import database, decide, eligibility, kind, logins, manifests, probe, reasons
 from workflows.controlplane.probe_input import AdminProbeInput
 from workflows.delivery import database_engine
@@ -72,14 +72,14 @@ async def probe_plane(ctx: StepContext) -> Decision:
             manifests.rejected_credential_lease(children),
             manifests.domain(children),
         )
-        probing = await _build_probe_input(ctx, source, values, projection.seen)
-        await _clear_rejection_record(ctx, probing, projection)
+        probe_input = await _build_probe_input(ctx, source, values, projection.observed)
+        await _clear_rejection_record(ctx, probe_input, projection)
 
-        decision = await projection.drive(partial(decide.decide_plane, probing))
-        if decision.verdict.status and probe.keystone_id(probing, projection.seen):
-            cleanup = await projection.drive(partial(decide.decide_cleanup, probing))
+        decision = await projection.drive(partial(decide.decide_plane, probe_input))
+        if decision.verdict.status and probe.keystone_id(probe_input, projection.observed):
+            cleanup = await projection.drive(partial(decide.decide_cleanup, probe_input))
             return replace(decision, writes=decision.writes + cleanup.writes)
-    _warn_of_failed_probe(ctx, probing.before, decision.verdict)
+    _warn_of_failed_probe(ctx, probe_input.previous_condition, decision.verdict)
     return decision
 
 
@@ -107,7 +107,7 @@ def _warn_of_failed_probe(ctx: StepContext, before: Condition | None, verdict: V
         _log.warning(text, verdict.reason, verdict.message, extra=ctx.log)
 
 
-async def _check_database(ctx: StepContext, unwritten: str) -> Decision:
+async def _check_database(ctx: StepContext, write_errors: str) -> Decision:
     """Checks that the plane's MariaDB exists, and that OpenBao can run a statement on it."""
     plane = ctx.plane
     assert plane.database is not None, "the plane issues credentials"
@@ -120,20 +120,20 @@ async def _check_database(ctx: StepContext, unwritten: str) -> Decision:
         return Decision(verdict=database.server_missing(plane, server))
 
     try:
-        bao = await openbao_address_in_store(ctx.management, plane.store_ref, plane.namespace)
-        if bao is None:
-            return Decision(verdict=database.store_missing(plane, unwritten))
-        return await _run_statement(ctx, bao)
+        openbao_address = await openbao_address_in_store(ctx.management, plane.store_ref, plane.namespace)
+        if openbao_address is None:
+            return Decision(verdict=database.store_missing(plane, write_errors))
+        return await _run_statement(ctx, openbao_address)
     except OpenBaoError as error:
         return Decision(verdict=database.not_onboarded_verdict(plane, str(error)))
 
 
-async def _run_statement(ctx: StepContext, bao: OpenBaoAddress) -> Decision:
+async def _run_statement(ctx: StepContext, openbao_address: OpenBaoAddress) -> Decision:
     """Logs in to OpenBao as the plane's orders will, and has it run a statement on the MariaDB."""
     plane = ctx.plane
     async with await ctx.projection() as projection:
         await projection.get(database_engine.certificate(plane.namespace))
-        projection.take(SECRET, await ctx.management.get(SECRET, plane.namespace, CLIENT))
+        projection.record(SECRET, await ctx.management.get(SECRET, plane.namespace, CLIENT))
         projection.follow_secret(plane.namespace, CLIENT)
         issued = await projection.drive(partial(database.decide_certificate, plane))
     if not issued.verdict.status:
@@ -142,8 +142,8 @@ async def _run_statement(ctx: StepContext, bao: OpenBaoAddress) -> Decision:
         return Decision(verdict=database.paused_verdict())
 
     secret = await ctx.management.get(SECRET, plane.namespace, CLIENT)
-    pair = {key: text_of(secret, key).encode() for key in CLIENT_KEYS}
-    async with ctx.openbao.session(bao, pair, time.monotonic() + _OPENBAO_SECONDS) as session:
+    pair = {key: decode_value(secret, key).encode() for key in CLIENT_KEYS}
+    async with ctx.openbao.session(openbao_address, pair, time.monotonic() + _OPENBAO_SECONDS) as session:
         await session.query(*database.connection_test_role(plane))
     return Decision(verdict=database.onboarded_verdict(plane))
 
@@ -170,18 +170,18 @@ async def _read_credential_source(ctx: StepContext) -> logins.LoginSource:
     plane = ctx.plane
     if not logins.uses_clouds_yaml(plane):
         korcs = await ctx.management.get(SECRET, plane.namespace, plane.managed_cred_ref["secretName"])
-        if korcs is not None and not ctx.marks.own(Meta.model_validate(korcs["metadata"])):
+        if korcs is not None and not ctx.marks.owns(Meta.model_validate(korcs["metadata"])):
             # K-ORC's Secret was not created by this operator, so it takes precedence over `passwordSecretRef`.
             uid = korcs["metadata"]["uid"]
             return logins.LoginSource(
-                uid=uid, text=text_of(korcs, DOCUMENT), authority=text_of(korcs, CACERT), is_korcs=True
+                uid=uid, text=decode_value(korcs, DOCUMENT), ca_pem=decode_value(korcs, CACERT), is_korc_secret=True
             )
 
     name, key = logins.password_ref(plane)
     secret = await ctx.management.get(SECRET, plane.namespace, name)
     uid = secret["metadata"]["uid"] if secret else ""
-    authority = text_of(secret, CACERT) if logins.uses_clouds_yaml(plane) else ""
-    return logins.LoginSource(uid=uid, text=text_of(secret, key), authority=authority)
+    ca_pem = decode_value(secret, CACERT) if logins.uses_clouds_yaml(plane) else ""
+    return logins.LoginSource(uid=uid, text=decode_value(secret, key), ca_pem=ca_pem)
 
 
 async def _read_ca_bundle(ctx: StepContext) -> str:
@@ -189,8 +189,8 @@ async def _read_ca_bundle(ctx: StepContext) -> str:
     _, bundle = ctx.plane.keystone_bundle
     if not bundle.name:
         return ""
-    authority = await read_keystone_ca(ctx)
-    return authority or ""
+    ca_pem = await read_keystone_ca(ctx)
+    return ca_pem or ""
 
 
 async def _report_unusable_credential(ctx: StepContext, fault: Verdict) -> Decision:
@@ -198,29 +198,31 @@ async def _report_unusable_credential(ctx: StepContext, fault: Verdict) -> Decis
     children = ctx.children
     async with await ctx.projection() as projection:
         await projection.get(manifests.probe(children), manifests.probe_by_name(children))
-        return await projection.drive(lambda seen: Decision(verdict=fault, writes=probe.remove_probes(children, seen)))
+        return await projection.drive(
+            lambda observed: Decision(verdict=fault, writes=probe.remove_probes(children, observed))
+        )
 
 
 async def _build_probe_input(
-    ctx: StepContext, source: logins.LoginSource, values: logins.LoginValues, seen: Observed
+    ctx: StepContext, source: logins.LoginSource, values: logins.LoginValues, observed: Observed
 ) -> AdminProbeInput:
     """Gathers the input of the decisions on the admin login."""
     plane = ctx.plane
-    probing = AdminProbeInput(
+    probe_input = AdminProbeInput(
         children=ctx.children,
         digest=values.digest,
         has_password=values.has_password,
-        for_korc=fingerprints(values.for_korc),
-        for_probe=fingerprints(values.for_probe),
-        is_korcs=source.is_korcs,
-        before=_stored_condition(ctx, reasons.ADMIN_CREDENTIAL_READY),
+        korc_values=fingerprints(values.korc_values),
+        probe_values=fingerprints(values.probe_values),
+        is_korc_secret=source.is_korc_secret,
+        previous_condition=_stored_condition(ctx, reasons.ADMIN_CREDENTIAL_READY),
         has_children=await _has_children(ctx),
         has_moved=False,
     )
-    if probing.record(seen) is not None:
-        return probing
+    if probe_input.record(observed) is not None:
+        return probe_input
     present = await ctx.management.get(SECRET, plane.namespace, plane.cred_ref["secretName"])
-    return replace(probing, has_moved=logins.lacks_plane_url(plane, text_of(present, DOCUMENT)))
+    return replace(probe_input, has_moved=logins.lacks_plane_url(plane, decode_value(present, DOCUMENT)))
 
 
 async def _has_children(ctx: StepContext) -> bool:
@@ -233,24 +235,24 @@ async def _has_children(ctx: StepContext) -> bool:
     return False
 
 
-async def _clear_rejection_record(ctx: StepContext, probing: AdminProbeInput, projection: Projection) -> None:
+async def _clear_rejection_record(ctx: StepContext, probe_input: AdminProbeInput, projection: Projection) -> None:
     """Deletes the record of a refused login once the login has changed, or after a `resync`, so that it is probed."""
     refusal = manifests.rejected_credential_lease(ctx.children)
-    if ctx.read_only or projection.seen.of(refusal) is None:
+    if ctx.read_only or projection.observed.get(refusal) is None:
         return
-    if probe.is_credential_rejected(probing, projection.seen) and not ctx.inputs.resync:
+    if probe.is_credential_rejected(probe_input, projection.observed) and not ctx.inputs.resync:
         return
     await claims.drop(ctx.writer, ctx.plane.namespace, ctx.marks.labels, keep=(probed_login.lease_name(ctx.plane),))
     await projection.get(refusal)
 
 
-def _fill_secret(children: Manifests, values: logins.LoginValues, body: Object) -> Object:
+def _fill_secret(children: ChildManifests, values: logins.LoginValues, body: Object) -> Object:
     """Puts the login into a Secret that is about to be written."""
     if body["kind"] != SECRET:
         return body
     if body == manifests.probe_secret(children, values.digest):
-        return with_values(body, values.for_probe)
-    return with_values(body, values.for_korc)
+        return with_values(body, values.probe_values)
+    return with_values(body, values.korc_values)
 
 
 async def _write_stores(ctx: StepContext) -> plane_stores.MissingStores:

@@ -23,7 +23,7 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.api.orders.credentialrotation import ACCOUNT, ADMIN, CredentialRotationSpec, CredentialRotationStatus
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.credentialrotation import kind, reasons, targets
 from workflows.credentialrotation.decide import decide
 from workflows.credentialrotation.targets import RotationTarget, false_verdict
@@ -55,7 +55,7 @@ async def rotate_credential(ctx: StepContext) -> Decision:
         message = f"The target {spec.target!r} is neither {ADMIN} nor {ACCOUNT}."
         return Decision(verdict=false_verdict(reasons.UNSUPPORTED, message, final=True))
     # Read the status from the cluster, because an earlier attempt of this step may have written it.
-    live = await ctx.home.get(CREDENTIAL_ROTATION, ref.namespace, ref.name) or {}
+    live = await ctx.order_cluster.get(CREDENTIAL_ROTATION, ref.namespace, ref.name) or {}
     status = CredentialRotationStatus.model_validate(live.get("status") or {})
     ignored_fields = (spec.interval_days, spec.pre_rotation_days, spec.grace_period_days)
     if any(days is not None for days in ignored_fields) and status.observed_generation != order.generation:
@@ -70,7 +70,7 @@ async def rotate_credential(ctx: StepContext) -> Decision:
         return Decision(verdict=credential)
 
     decision = decide(spec, order.generation, status, credential.target)
-    if decision.request and not ctx.read_only:
+    if decision.should_request and not ctx.read_only:
         # Record the start only once per spec generation, so that a retry does not mistake the new
         # credential for the one to replace.
         if status.last_triggered_generation != order.generation:
@@ -95,7 +95,7 @@ async def _record_start(ctx: StepContext, resource_version: str, replaces: str, 
             "targetState": target.state or None,
         },
     }
-    await ctx.writer.on(ctx.home).patch(CREDENTIAL_ROTATION, ref.namespace, ref.name, change, sub="status")
+    await ctx.writer.on(ctx.order_cluster).patch(CREDENTIAL_ROTATION, ref.namespace, ref.name, change, sub="status")
 
 
 async def _admin_credential(ctx: StepContext) -> _RotatableCredential | Verdict:
@@ -111,7 +111,7 @@ async def _admin_credential(ctx: StepContext) -> _RotatableCredential | Verdict:
     if isinstance(plane, Verdict):
         return plane
     registry = ctx.kinds.registry
-    served = CONTROL_PLANE.kind in registry.resources and registry.serves(CONTROL_PLANE.kind, listed[0])
+    served = CONTROL_PLANE.kind in registry.resources and registry.manages(CONTROL_PLANE.kind, listed[0])
     live = await _read_child(ctx, KORC_APPLICATION_CREDENTIAL, namespace, targets.admin_credential_name(plane))
     return _RotatableCredential(
         targets.admin_credential_target(plane, live, served=served), partial(_request_admin_credential, ctx, live)
@@ -150,14 +150,16 @@ async def _read_account_credential(ctx: StepContext, name: str) -> _RotatableCre
         uid=service["metadata"]["uid"], plane_key=plane_key, spec=service["spec"], status=service.get("status") or {}
     )
     inputs = StepInput(ref=ref, order=order, plane=ControlPlane.model_validate(raw) if raw else None)
-    if gate := services.consent(ref, plane_key, inputs.plane):
+    if gate := services.check_assignment(ref, plane_key, inputs.plane):
         return false_verdict(gate.reason, gate.message)
 
     plane = inputs.admitted_plane
     marks = services.marks(ref, order.uid)
     user = await _read_child(ctx, KORC_USER, plane.namespace, f"{marks.prefix}user")
     credentials = (
-        {} if targets.delivers_password(service) else await _read_application_credentials(ctx, Manifests(marks, plane))
+        {}
+        if targets.delivers_password(service)
+        else await _read_application_credentials(ctx, ChildManifests(marks, plane))
     )
     target = targets.account_target(service, plane, marks, user, credentials)
     if isinstance(target, Verdict):
@@ -165,7 +167,7 @@ async def _read_account_credential(ctx: StepContext, name: str) -> _RotatableCre
     return _RotatableCredential(target, partial(ctx.kinds.request_rotation, ctx, inputs, int(target.current or 0)))
 
 
-async def _read_application_credentials(ctx: StepContext, children: Manifests) -> dict[int, Child]:
+async def _read_application_credentials(ctx: StepContext, children: ChildManifests) -> dict[int, Child]:
     """Reads an account's K-ORC ApplicationCredentials, and returns them by generation."""
     resource = KORC_APPLICATION_CREDENTIAL
     namespace = children.plane.namespace

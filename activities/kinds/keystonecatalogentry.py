@@ -35,11 +35,11 @@ async def provision_catalog_entry(ctx: StepContext) -> Decision:
         name=spec.service_name or ref.name,
         endpoints=spec.endpoints,
         suffixes=SUFFIXES,
-        probes_new=True,
+        probe_new_endpoints=True,
     )
     order = EntryOrder(ref, entry, exclusive)
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, (KORC_SERVICE, KORC_ENDPOINT, KORC_REGION, proof_kind(ctx.plane)))
         await projection.get_missing(entry.service)
-        await projection.get_missing(*entry.read_by_name(projection.seen))
+        await projection.get_missing(*entry.read_by_name(projection.observed))
         return await projection.drive(partial(decide, order))

@@ -48,11 +48,11 @@ _TARGET_SECONDS = 3.0
 class LockoutEnforcer:
     """Provides the activity that the lockout's workflow repeats."""
 
-    def __init__(self, clusters: Clusters, registry: Registry, passes: LockoutPassRunner) -> None:
+    def __init__(self, clusters: Clusters, registry: Registry, pass_runner: LockoutPassRunner) -> None:
         self._clusters = clusters
         self._registry = registry
         self._registered = ClusterNames(clusters, registry)
-        self._passes = passes
+        self._passes = pass_runner
 
     @activity.defn(name=contract.ACTIVITY)
     async def enforce(self, lease: LeaseRef) -> NextPass:
@@ -60,7 +60,7 @@ class LockoutEnforcer:
         with as_application_errors():
             management = self._clusters.management
             live = await management.get(LEASE, lease.namespace, lease.name)
-            lockout = Lockout.of(live) if live else None
+            lockout = Lockout.from_lease(live) if live else None
             if lockout is None:
                 return NextPass()
             report = decide.starting_report(lockout, datetime.now(UTC))
@@ -149,20 +149,20 @@ class LockoutEnforcer:
             # No cluster is registered under this name, so there are no orders to report.
             return Tenant()
         except TimeoutError:
-            return Tenant(unread=f"cluster {lockout.cluster} did not respond")
+            return Tenant(read_error=f"cluster {lockout.cluster} did not respond")
         except (ClusterError, BadKubeconfig) as error:
-            return Tenant(unread=str(error))
+            return Tenant(read_error=str(error))
         except (KeyError, TypeError, ValueError, AttributeError):
             # Tolerate malformed responses, because the tenant may control the target cluster's API server.
-            return Tenant(unread=f"the responses of cluster {lockout.cluster} cannot be read")
+            return Tenant(read_error=f"the responses of cluster {lockout.cluster} cannot be read")
 
     async def _read_orders(self, lockout: Lockout, planes: list[ControlPlane]) -> Tenant:
-        home = await self._clusters.get(lockout.cluster)
+        order_cluster = await self._clusters.get(lockout.cluster)
         by_key = {plane.key: plane for plane in planes}
         kinds = [kind for kind in self._registry if kind.plane and kind.resource != CONTROL_PLANE]
         if lockout.cluster:
             kinds = [kind for kind in kinds if kind.on_targets]
-        orders_by_kind = await asyncio.gather(*(_orders_of(home, kind, lockout, by_key) for kind in kinds))
+        orders_by_kind = await asyncio.gather(*(_orders_of(order_cluster, kind, lockout, by_key) for kind in kinds))
         return Tenant(tuple(order for orders in orders_by_kind for order in orders))
 
     async def _annotate(self, lockout: Lockout, annotations: dict[str, str]) -> None:
@@ -171,11 +171,11 @@ class LockoutEnforcer:
 
 
 async def _orders_of(
-    home: Cluster, kind: OrderKind, lockout: Lockout, planes: dict[str, ControlPlane]
+    order_cluster: Cluster, kind: OrderKind, lockout: Lockout, planes: dict[str, ControlPlane]
 ) -> list[TenantOrder]:
     """Returns the orders of one kind in the locked-out namespace that name one of these planes."""
     try:
-        listed = await home.list(kind.resource, lockout.namespace)
+        listed = await order_cluster.list(kind.resource, lockout.namespace)
     except NotServed:
         return []
     orders = []

@@ -26,7 +26,7 @@ async def find_orders(
         return []
     child_kinds = [cutoff.child for cutoff in cutoffs]
     if with_traces:
-        child_kinds += [trace for cutoff in cutoffs for trace in cutoff.traces]
+        child_kinds += [trace for cutoff in cutoffs for trace in cutoff.trace_kinds]
 
     labels = owners.selector(kind, lockout)
     children: list[Object] = []

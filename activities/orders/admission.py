@@ -38,9 +38,9 @@ _log = logging.getLogger(__name__)
 class OrderReadResult(NamedTuple):
     """An order as it was read, with its body and its cluster. Those two are None if the order counts as gone."""
 
-    admitted: AdmissionResult
+    admission: AdmissionResult
     raw: Object | None = None
-    home: Cluster | None = None
+    order_cluster: Cluster | None = None
 
 
 class AdmissionReader:
@@ -61,15 +61,15 @@ class AdmissionReader:
         """
         not_served = OrderReadResult(AdmissionResult(state=LifecycleState.GONE, unknown=True))
         try:
-            home = await self.order_cluster(ref)
+            order_cluster = await self.order_cluster(ref)
         except UnregisteredCluster as error:
             _log.info("skipped: %s", error, extra={"order": ref.workflow_id, "cluster": ref.cluster})
             return not_served
         kind = self._kinds[ref.kind]
-        raw = await home.get(kind.resource, ref.namespace, ref.name)
+        raw = await order_cluster.get(kind.resource, ref.namespace, ref.name)
         if raw is None:
             return OrderReadResult(AdmissionResult(state=LifecycleState.GONE))
-        if not self._kinds.serves(ref.kind, raw):
+        if not self._kinds.manages(ref.kind, raw):
             _log.info("skipped: not managed by this installation", extra={"order": ref.workflow_id})
             return not_served
 
@@ -80,72 +80,72 @@ class AdmissionReader:
             _log.info(text, ref.cluster, oldest_name, extra={"order": ref.workflow_id, "cluster": ref.cluster})
             return not_served
         state = LifecycleState.DELETING if raw["metadata"].get("deletionTimestamp") else LifecycleState.PRESENT
-        return OrderReadResult(AdmissionResult(state=state, order=order), raw, home)
+        return OrderReadResult(AdmissionResult(state=state, order=order), raw, order_cluster)
 
     async def read_without_gates(self, ref: OrderRef) -> AdmissionResult:
         """Reads the order and its plane."""
-        admitted = (await self._read_order(ref)).admitted
-        if admitted.state is LifecycleState.GONE:
-            return admitted
+        admission = (await self._read_order(ref)).admission
+        if admission.state is LifecycleState.GONE:
+            return admission
         try:
-            plane = await self._read_plane(ref, admitted.order)
+            plane = await self._read_plane(ref, admission.order)
         except ClusterError as error:
             if will_be_retried(error):
                 raise
-            return admitted.model_copy(update={"trouble": str(error)})
-        return with_plane_pause(admitted.model_copy(update={"plane": plane}))
+            return admission.model_copy(update={"trouble": str(error)})
+        return with_plane_pause(admission.model_copy(update={"plane": plane}))
 
     async def read_with_gates(self, ref: OrderRef) -> OrderReadResult:
         """Reads the order. Unless it is deleted, also reads its plane and lockouts, and runs the gates."""
-        admitted, raw, home = await self._read_order(ref)
-        if home is None or admitted.state is LifecycleState.DELETING:
-            return OrderReadResult(admitted, raw, home)
+        admission, raw, order_cluster = await self._read_order(ref)
+        if order_cluster is None or admission.state is LifecycleState.DELETING:
+            return OrderReadResult(admission, raw, order_cluster)
         kind = self._kinds[ref.kind]
-        order = admitted.order
+        order = admission.order
         if gate := gates.check_cluster_name(ref) or gates.check_order_name(ref):
-            return OrderReadResult(self._rejected(ref, admitted, gate), raw, home)
+            return OrderReadResult(self._rejected(ref, admission, gate), raw, order_cluster)
         try:
-            admitted = admitted.model_copy(update={"plane": await self._read_plane(ref, order)})
+            admission = admission.model_copy(update={"plane": await self._read_plane(ref, order)})
             # Skip these reads if the namespace is not assigned. Such an order is frozen, and must
             # not cause more requests.
             lockouts: list[Lockout] = []
-            if kind.consent(ref, order.plane_key, admitted.plane) is None:
+            if kind.check_assignment(ref, order.plane_key, admission.plane) is None:
                 # `run_concurrently` waits for both reads even if one fails. Reading the lockouts can transfer a claim,
                 # and that write must not outlast the activity.
                 reads: list[Any] = await run_concurrently(
-                    self._lockouts.of(ref, order, admitted.plane), self._namespace_uid(ref, order, home)
+                    self._lockouts.read(ref, order, admission.plane), self._namespace_uid(ref, order, order_cluster)
                 )
                 lockouts, namespace_uid = reads
                 order = order.model_copy(update={"namespace_uid": namespace_uid})
-                admitted = admitted.model_copy(update={"order": order})
+                admission = admission.model_copy(update={"order": order})
         except ClusterError as error:
             if will_be_retried(error):
                 raise
-            return OrderReadResult(admitted.model_copy(update={"trouble": str(error)}), raw, home)
-        return OrderReadResult(self._apply_gates(ref, admitted, lockouts), raw, home)
+            return OrderReadResult(admission.model_copy(update={"trouble": str(error)}), raw, order_cluster)
+        return OrderReadResult(self._apply_gates(ref, admission, lockouts), raw, order_cluster)
 
-    async def _namespace_uid(self, ref: OrderRef, order: ObservedOrder, home: Cluster) -> str:
+    async def _namespace_uid(self, ref: OrderRef, order: ObservedOrder, order_cluster: Cluster) -> str:
         """Returns the uid for the owner reference of a delivered Secret. It is empty if the kind delivers none."""
-        if not self._kinds[ref.kind].delivers:
+        if not self._kinds[ref.kind].delivers_secret:
             return ""
-        return await self._namespaces.uid(home, ref.namespace, order.uid)
+        return await self._namespaces.uid(order_cluster, ref.namespace, order.uid)
 
-    def _apply_gates(self, ref: OrderRef, admitted: AdmissionResult, lockouts: list[Lockout]) -> AdmissionResult:
+    def _apply_gates(self, ref: OrderRef, admission: AdmissionResult, lockouts: list[Lockout]) -> AdmissionResult:
         """Runs the gates, and sets `refused` for the first that fails."""
         kind = self._kinds[ref.kind]
-        if closed := next((lockout for lockout in lockouts if lockout.closed), None):
-            return self._rejected(ref, admitted, gates.access_revoked_failure(ref, closed))
-        gate = kind.consent(ref, admitted.order.plane_key, admitted.plane)
-        if gate is None and admitted.plane is not None:
+        if closed := next((lockout for lockout in lockouts if lockout.is_closed), None):
+            return self._rejected(ref, admission, gates.access_revoked_failure(ref, closed))
+        gate = kind.check_assignment(ref, admission.order.plane_key, admission.plane)
+        if gate is None and admission.plane is not None:
             # Apply the ControlPlane's gates and pause only to an assigned namespace, because they would reveal to other
             # namespaces that the ControlPlane exists.
-            gate = kind.gate(admitted.plane)
-            admitted = with_plane_pause(with_lifted_pause(admitted, lockouts))
-        return admitted if gate is None else self._rejected(ref, admitted, gate)
+            gate = kind.check_gates(admission.plane)
+            admission = with_plane_pause(with_lifted_pause(admission, lockouts))
+        return admission if gate is None else self._rejected(ref, admission, gate)
 
-    def _rejected(self, ref: OrderRef, admitted: AdmissionResult, gate: gates.GateFailure) -> AdmissionResult:
+    def _rejected(self, ref: OrderRef, admission: AdmissionResult, gate: gates.GateFailure) -> AdmissionResult:
         kind = self._kinds[ref.kind]
-        return with_refusal(kind, ref, admitted, gate, kind.refused(admitted.order.spec, gate))
+        return with_refusal(kind, ref, admission, gate, kind.rejection_verdicts(admission.order.spec, gate))
 
     async def order_cluster(self, ref: OrderRef) -> Cluster:
         try:
@@ -165,8 +165,8 @@ class AdmissionReader:
 
 
 def with_refusal(
-    kind: OrderKind, ref: OrderRef, admitted: AdmissionResult, gate: gates.GateFailure, verdicts: tuple[Verdict, ...]
+    kind: OrderKind, ref: OrderRef, admission: AdmissionResult, gate: gates.GateFailure, verdicts: tuple[Verdict, ...]
 ) -> AdmissionResult:
     """Sets `refused` to the verdicts of a failed gate, and to those of the conditions that wait for it."""
-    waiting = kind.waiting_verdicts(StepInput(ref=ref, order=admitted.order, plane=admitted.plane), gate)
-    return admitted.model_copy(update={"refused": verdicts + waiting})
+    waiting = kind.waiting_verdicts(StepInput(ref=ref, order=admission.order, plane=admission.plane), gate)
+    return admission.model_copy(update={"refused": verdicts + waiting})

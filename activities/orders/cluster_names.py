@@ -108,8 +108,8 @@ class ClusterNames:
                 )
 
         # The claim's labels keep the cluster name under which the claim and the children were created.
-        labelled = order_from_labels(ref.kind, lease["metadata"].get("labels") or {})
-        return ref.under((labelled or holder).cluster)
+        labelled_ref = order_from_labels(ref.kind, lease["metadata"].get("labels") or {})
+        return ref.under((labelled_ref or holder).cluster)
 
     async def _read_claim(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> Object | None:
         """Reads the claim of an order on a target cluster. Returns None for any other order, and without a claim."""
@@ -132,9 +132,9 @@ class ClusterNames:
             labels = namespace_label(kind, namespace)
             for lease in (await self._clusters.management.list(LEASE, plane_namespace, labels=labels))["items"]:
                 holder = holder_of(lease)
-                labelled = order_from_labels(kind.name, lease["metadata"]["labels"])
-                if holder and labelled and cluster in (holder.cluster, labelled.cluster):
-                    names |= {holder.cluster, labelled.cluster}
+                labelled_ref = order_from_labels(kind.name, lease["metadata"]["labels"])
+                if holder and labelled_ref and cluster in (holder.cluster, labelled_ref.cluster):
+                    names |= {holder.cluster, labelled_ref.cluster}
         return names - {""}
 
     async def _inherits_claim(self, holder: OrderRef, ref: OrderRef, uid: str) -> bool:

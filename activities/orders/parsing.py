@@ -60,20 +60,20 @@ def with_rotation(order: ObservedOrder, kind: OrderKind, raw: Object) -> Observe
     return order.model_copy(update={"replaces": name, "revokes": name == rotate_now})
 
 
-def with_lifted_pause(admitted: AdmissionResult, lockouts: list[Lockout]) -> AdmissionResult:
+def with_lifted_pause(admission: AdmissionResult, lockouts: list[Lockout]) -> AdmissionResult:
     """Ignores an order's pause while a lockout is undone, because the lockout has ignored the pause too.
 
     This applies only to a spec that was fully provisioned before, because the pause may be holding back an edit.
     """
-    version = spec_version(admitted.order.uid, admitted.order.generation)
+    version = spec_version(admission.order.uid, admission.order.generation)
     if not any(lockout.phase is LockoutPhase.RESTORING and version in lockout.intact for lockout in lockouts):
-        return admitted
-    return admitted.model_copy(update={"order": admitted.order.model_copy(update={"paused": "", "restoring": True})})
+        return admission
+    return admission.model_copy(update={"order": admission.order.model_copy(update={"paused": "", "restoring": True})})
 
 
-def with_plane_pause(admitted: AdmissionResult) -> AdmissionResult:
+def with_plane_pause(admission: AdmissionResult) -> AdmissionResult:
     """Marks the order as paused if its plane is."""
-    if admitted.plane is None or not admitted.plane.paused or admitted.order.paused:
-        return admitted
-    paused = f"Reconciliation is paused by the annotation {PAUSED} on ControlPlane {admitted.plane.key}."
-    return admitted.model_copy(update={"order": admitted.order.model_copy(update={"paused": paused})})
+    if admission.plane is None or not admission.plane.paused or admission.order.paused:
+        return admission
+    paused = f"Reconciliation is paused by the annotation {PAUSED} on ControlPlane {admission.plane.key}."
+    return admission.model_copy(update={"order": admission.order.model_copy(update={"paused": paused})})

@@ -17,7 +17,7 @@ async def plane_of_tenant(
     A plane that we serve ourselves gets the login that was probed last, in place of the login in its spec.
     """
     plane = parse_plane_for_namespace(raw, namespace, cluster)
-    is_served = CONTROL_PLANE.kind in kinds.resources and kinds.serves(CONTROL_PLANE.kind, raw)
+    is_served = CONTROL_PLANE.kind in kinds.resources and kinds.manages(CONTROL_PLANE.kind, raw)
     if not is_served or not plane.external:
         return plane
     # A shared read is safe although this Lease is not watched, because each update of it is followed by a change of the

@@ -15,9 +15,9 @@ from workflows.reconcile.observed import ObjectKey, Observed, parse_child
 class Cache:
     """Collects what the step reads, and hands it to decisions as an `Observed`, which describes most of the fields.
 
-    changed  is set whenever an object is recorded or forgotten
-    unread   the children that count as missing although they have not been read (`Projection.expect_missing`)
-    admit    returns False for an object that is not to be recorded
+    changed          is set whenever an object is recorded or forgotten
+    assumed_missing  the children that count as missing although they have not been read (`Projection.expect_missing`)
+    should_record    returns False for an object that is not to be recorded
     """
 
     def __init__(
@@ -26,35 +26,35 @@ class Cache:
         ids: Mapping[Kind, str],
         *,
         resync: bool = False,
-        admin_since: datetime | None = None,
-        admit: Callable[[Child], bool] | None = None,
+        admin_ready_since: datetime | None = None,
+        should_record: Callable[[Child], bool] | None = None,
     ) -> None:
         self.children: dict[ObjectKey, Child] = {}
         self.claims: dict[str, str] = {}
         self.absent: set[ObjectKey] = set()
-        self.unread: set[ObjectKey] = set()
-        self.unserved: set[Kind] = set()
+        self.assumed_missing: set[ObjectKey] = set()
+        self.missing_crds: set[Kind] = set()
         self.stranded: set[ObjectKey] = set()
         self.changed = asyncio.Event()
         self._deleted: set[str] = set()
         self._uid = uid
         self._ids = ids
         self._resync_at = datetime.now(UTC).replace(microsecond=0) if resync else None
-        self._admin_since = admin_since
-        self._admit = admit
+        self._admin_ready_since = admin_ready_since
+        self._should_record = should_record
 
     @property
-    def seen(self) -> Observed:
+    def observed(self) -> Observed:
         return Observed(
             children=dict(self.children),
             claims=dict(self.claims),
             absent=frozenset(self.absent),
-            unserved=frozenset(self.unserved),
+            missing_crds=frozenset(self.missing_crds),
             stranded=frozenset(self.stranded),
             uid=self._uid,
             ids=self._ids,
             resync_at=self._resync_at,
-            admin_since=self._admin_since,
+            admin_ready_since=self._admin_ready_since,
             now=datetime.now(UTC),
         )
 
@@ -68,19 +68,19 @@ class Cache:
         meta = raw["metadata"]
         key = ObjectKey(kind, meta.get("namespace", ""), meta["name"])
         known = self.children.get(key)
-        self.unread.discard(key)
+        self.assumed_missing.discard(key)
         if meta.get("uid") in self._deleted:
             return
         adds_data = known is not None and known.partial and not partial
         if not (adds_data or self.is_newer(key, raw)):
             return
         child = parse_child(kind, raw, partial=partial)
-        if self._admit is None or self._admit(child):
+        if self._should_record is None or self._should_record(child):
             self.children[key] = child
             self.changed.set()
 
     def record_absent(self, key: ObjectKey) -> None:
-        self.unread.discard(key)
+        self.assumed_missing.discard(key)
         self.absent.add(key)
         if self.children.pop(key, None) is not None:
             self.changed.set()

@@ -39,14 +39,14 @@ async def holder_of(cluster: ClusterReader, namespace: str, name: str) -> str | 
     return str((live.get("spec") or {}).get("holderIdentity") or "") if live else None
 
 
-async def rival_of_all_spellings(cluster: ClusterReader, wanted: Write, claimant: str) -> str | None:
+async def holder_of_legacy_claim(cluster: ClusterReader, next_write: Write, claimant: str) -> str | None:
     """Returns the other order that holds an old claim on the wanted name, or None.
 
     A service's claim covers one spelling of its name. The claims of earlier releases cover all spellings, such as
     `nova` and `Nova`, and are still respected.
     """
-    folded = wanted.body.get("folded", wanted.name)
-    live = await cluster.get(LEASE, wanted.namespace, folded) if folded != wanted.name else None
+    folded = next_write.body.get("folded", next_write.name)
+    live = await cluster.get(LEASE, next_write.namespace, folded) if folded != next_write.name else None
     if live is None or EXACT in (live["metadata"].get("labels") or {}):
         return None
     holder = str((live.get("spec") or {}).get("holderIdentity") or "")

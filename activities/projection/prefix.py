@@ -66,7 +66,7 @@ class ChildPrefix:
         )
         by_claim = self._owner_of(lease)
         for child in filter(None, children):
-            if self._marks.own(child):
+            if self._marks.owns(child):
                 return PrefixOwner(is_own=True, claim_uid=by_claim.claim_uid)
             if rival := self._rival_of(child):
                 return PrefixOwner(rival=rival, claim_uid=by_claim.claim_uid)
@@ -100,16 +100,16 @@ class ChildPrefix:
     def _owner_of(self, lease: Meta | None) -> PrefixOwner:
         if lease is None:
             return PrefixOwner()
-        if self._marks.own(lease):
+        if self._marks.owns(lease):
             return PrefixOwner(is_own=True, claim_uid=lease.uid)
         return PrefixOwner(rival=self._rival_of(lease) or f"the creator of Lease {lease.name}")
 
     def _rival_of(self, child: Meta) -> str:
         """Returns the order with the same prefix that this child belongs to. The steps report other foreign objects."""
-        labelled = self._kind.labelled_order(child.labels)
-        if labelled is None or self._kind.marks(labelled, "").prefix != self._marks.prefix:
+        labelled_ref = self._kind.labelled_order(child.labels)
+        if labelled_ref is None or self._kind.marks(labelled_ref, "").prefix != self._marks.prefix:
             return ""
-        return labelled.workflow_id
+        return labelled_ref.workflow_id
 
     async def _read(self, resource: Kind, name: str) -> Meta | None:
         # List by name, because the worker lacks the `get` permission for some kinds.

@@ -32,10 +32,10 @@ class WatchScope(NamedTuple):
 class Reader:
     """Reads objects for one step, and records them in its cache.
 
-    labels         select the order's children
-    may_lack       kinds that count as empty if they are not served
-    since          for each scope, a version after which no change has been missed
-    secrets_since  the same for each Secret that was read by name; empty if no version is known
+    labels          select the order's children
+    optional_kinds  kinds that count as empty if they are not served
+    since           for each scope, a version after which no change has been missed
+    secrets_since   the same for each Secret that was read by name; empty if no version is known
     """
 
     def __init__(
@@ -44,7 +44,7 @@ class Reader:
         elsewhere: Elsewhere,
         cache: Cache,
         labels: Mapping[str, str],
-        may_lack: Collection[Kind],
+        optional_kinds: Collection[Kind],
     ) -> None:
         self.management = management
         self.cache = cache
@@ -52,7 +52,7 @@ class Reader:
         self.secrets_since: dict[ObjectKey, str] = {}
         self._elsewhere = elsewhere
         self._labels = labels
-        self._may_lack = may_lack
+        self._optional_kinds = optional_kinds
 
     def cluster_of(self, key: ObjectKey) -> ClusterReader:
         return self._elsewhere.get((key.kind, key.name)) or self._elsewhere.get(key.kind, self.management)
@@ -104,7 +104,7 @@ class Reader:
             for item in listed["items"]:
                 self.cache.record(key.kind, item, partial=partial)
 
-    def written(self, key: ObjectKey, response: Object) -> None:
+    def record_write(self, key: ObjectKey, response: Object) -> None:
         """Records a write's response."""
         self._note_version(key, response)
         self.cache.record(key.kind, response)
@@ -119,7 +119,7 @@ class Reader:
         try:
             yield
         except NotServed as error:
-            if kind not in self._may_lack:
+            if kind not in self._optional_kinds:
                 raise
-            self.cache.unserved.add(kind)
+            self.cache.missing_crds.add(kind)
             _log.debug("kind is not installed, treating it as empty: %s", error)

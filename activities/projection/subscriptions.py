@@ -58,18 +58,18 @@ class Subscriptions:
     def follow_secret(self, key: ObjectKey) -> None:
         self._secrets.add(key)
 
-    async def change(self, until: float, *, of_other_order: bool = False) -> bool:
+    async def change(self, until: float, *, from_other_order: bool = False) -> bool:
         """Waits for an event of the order's children. False on a timeout, or if `slots` does not allow the wait."""
         if until <= time.monotonic():
             return False
-        own = (key for key, child in self._cache.children.items() if self._marks.own(child.metadata))
+        own = (key for key, child in self._cache.children.items() if self._marks.owns(child.metadata))
         # Do not watch the order's Secrets and Leases. No controller writes them, and the worker
         # lacks permission to watch Leases.
         scopes = {self._reader.scope_of(key) for key in own if key.kind not in (SECRET, LEASE)}
         subscribing = [self._subscribe_to_children(scope) for scope in scopes if scope not in self._open]
         subscribing += [self._subscribe_to_secret(key) for key in self._secrets if key not in self._open]
         await _best_effort_read(run_concurrently(*subscribing), until - time.monotonic())
-        wait = slots.wait_for_other_order if of_other_order else partial(slots.wait_for, self.backend)
+        wait = slots.wait_for_other_order if from_other_order else partial(slots.wait_for, self.backend)
         if not await wait(self._cache.changed, until - time.monotonic()):
             return False
         while self._changed_secrets:
@@ -94,7 +94,7 @@ class Subscriptions:
         key = ObjectKey(scope.kind, scope.namespace, meta["name"])
         known = self._cache.children.get(key)
         labelled = self._marks.labels.items() <= (meta.get("labels") or {}).items()
-        was_ours = known is not None and self._marks.own(known.metadata)
+        was_ours = known is not None and self._marks.owns(known.metadata)
         if not (labelled or was_ours or key in self._by_name):
             return
         if self._reader.scope_of(key) != scope:

@@ -15,33 +15,38 @@ from workflows.reconcile.ownership import OwnershipMarks
 class ControllerRetries:
     """Collects, for the result of one activity, whether a controller is failing on a child.
 
-    going_on  a child is failing, and the order has its controller try again about once a minute
-    due       a read-only check would have woken that controller
+    in_progress  a child is failing, and the order has its controller try again about once a minute
+    due          a read-only check would have woken that controller
     """
 
-    going_on: bool = False
+    in_progress: bool = False
     due: bool = False
 
 
 class ControllerWaker:
-    """Finds the order's children whose failing controller is to be woken. `removing` is True for a deleted order."""
+    """Finds the order's children whose failing controller is to be woken. `is_teardown` is True for a deleted order."""
 
     def __init__(
-        self, declared: Iterable[ChildDeclaration], marks: OwnershipMarks, retries: ControllerRetries, *, removing: bool
+        self,
+        declarations: Iterable[ChildDeclaration],
+        marks: OwnershipMarks,
+        retries: ControllerRetries,
+        *,
+        is_teardown: bool,
     ) -> None:
-        self._controllers = {children.resource: children.controller for children in declared}
+        self._controllers = {declaration.resource: declaration.controller for declaration in declarations}
         self._marks = marks
-        self._removing = removing
+        self._removing = is_teardown
         self.retries = retries
 
-    def examine(self, seen: Observed) -> tuple[Write, ...]:
+    def examine(self, observed: Observed) -> tuple[Write, ...]:
         """Records whether a child is failing, and returns the wake-ups that are due."""
         writes: list[Write] = []
-        for child in seen.children.values():
+        for child in observed.children.values():
             controller = self._controllers.get(child.kind)
-            if controller is None or not self._marks.own(child.metadata):
+            if controller is None or not self._marks.owns(child.metadata):
                 continue
-            if controller.is_retried(child, seen.now):
-                self.retries.going_on = True
-            writes += controller.wake(child, seen, removing=self._removing)
+            if controller.is_retried(child, observed.now):
+                self.retries.in_progress = True
+            writes += controller.wake(child, observed, is_teardown=self._removing)
         return tuple(writes)

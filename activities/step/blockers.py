@@ -40,7 +40,11 @@ async def check_deletion_blockers(ctx: StepContext, registry: Registry) -> tuple
     kinds_on_cluster = registry.definitions(on_target=bool(ctx.inputs.ref.cluster))
     deadline = 0.0 if ctx.read_only else time.monotonic() + LINGER_SECONDS
     for reference in registry.references:
-        if not reference.hold or reference.target != ctx.kind.resource or reference.source not in kinds_on_cluster:
+        if (
+            not reference.blocked_reason
+            or reference.target != ctx.kind.resource
+            or reference.source not in kinds_on_cluster
+        ):
             continue
         if verdict := await _check_reference(ctx, registry[reference.source.kind], reference, deadline):
             return (verdict,)
@@ -62,7 +66,7 @@ async def _check_reference(ctx: StepContext, kind: OrderKind, reference: Referen
         if meta.uid == order.uid:
             continue
         # Skip the requests for further deleted sources once one is certain to block. A project can have hundreds.
-        is_settled = meta.deletion_timestamp and holders and reference.only is None
+        is_settled = meta.deletion_timestamp and holders and reference.blocks_if is None
         if (
             is_settled
             or await _may_create_children(ctx, kind, source, meta)
@@ -71,13 +75,15 @@ async def _check_reference(ctx: StepContext, kind: OrderKind, reference: Referen
             holders.append(meta)
     if not holders:
         return None
-    if reference.only is None or reference.only(name, await list_referring_orders(ctx, reference.target, key)):
+    if reference.blocks_if is None or reference.blocks_if(
+        name, await list_referring_orders(ctx, reference.target, key)
+    ):
         return _blocked_verdict(ctx, reference, holders)
 
     # The referring orders can use another order instead of this one, so only those that were deleted recently still
     # block its deletion.
     now = datetime.now(UTC)
-    ends = {meta.uid: meta.deletion_timestamp + reference.stay for meta in holders if meta.deletion_timestamp}
+    ends = {meta.uid: meta.deletion_timestamp + reference.min_wait for meta in holders if meta.deletion_timestamp}
     leaving = [meta for meta in holders if ends.get(meta.uid, now) > now]
     if not leaving:
         return None
@@ -86,8 +92,8 @@ async def _check_reference(ctx: StepContext, kind: OrderKind, reference: Referen
 
 async def _may_create_children(ctx: StepContext, kind: OrderKind, source: Object, meta: Meta) -> bool:
     """True unless the source is known to create no further child for the deleted order."""
-    deleted = ctx.inputs.order.deleted
-    if deleted and meta.creation_timestamp and meta.creation_timestamp >= deleted:
+    deleted_at = ctx.inputs.order.deleted
+    if deleted_at and meta.creation_timestamp and meta.creation_timestamp >= deleted_at:
         # The source was created during the deletion, as by a GitOps tool, and waits for the next order of this name.
         return False
     if _is_deleted_with_true(source, kind.condition_types):
@@ -95,7 +101,7 @@ async def _may_create_children(ctx: StepContext, kind: OrderKind, source: Object
         return False
     # A source in a force-deleted namespace never disappears. A normal teardown finishes before this costs a request.
     is_lingering = meta.deletion_timestamp and datetime.now(UTC) - meta.deletion_timestamp >= LINGERING
-    return not (is_lingering and await namespaces.is_gone(ctx.home, ctx.inputs.ref.namespace))
+    return not (is_lingering and await namespaces.is_gone(ctx.order_cluster, ctx.inputs.ref.namespace))
 
 
 def _is_deleted_with_true(source: Object, conditions: Sequence[str]) -> bool:
@@ -110,8 +116,8 @@ async def _context_of(ctx: StepContext, kind: OrderKind, source: Meta) -> StepCo
     order = ObservedOrder(uid=source.uid, plane_key=ctx.inputs.order.plane_key, deleted=source.deletion_timestamp)
     # If a target cluster was renamed, the children of the two orders can be labeled with different cluster names.
     claim = await ctx.management.get(LEASE, order.plane_namespace, own_claim(ref, order)) if ref.cluster else None
-    if claim and (labelled := kind.labelled_order(claim["metadata"].get("labels") or {})):
-        ref = ref.under(labelled.cluster)
+    if claim and (labelled_ref := kind.labelled_order(claim["metadata"].get("labels") or {})):
+        ref = ref.under(labelled_ref.cluster)
     return replace(ctx, kind=kind, inputs=StepInput(ref=ref, order=order, plane=ctx.inputs.plane), guard=None)
 
 
@@ -127,20 +133,20 @@ async def _has_children(source: StepContext, reference: Reference, deadline: flo
     # by an earlier order of the same name.
     if await _any_remains(source, reference.child, lambda _child: True, deadline):
         return True
-    if reference.record is None or source.inputs.order.deleted is None:
+    if reference.revocation_record is None or source.inputs.order.deleted is None:
         return False
     # Read the record of the revocation only now, because it is created just before the child is deleted. Its own
     # deletion starts when Keystone has confirmed the revocation.
-    kind, marker = reference.record
+    kind, marker = reference.revocation_record
     return await _any_remains(
         source, kind, lambda record: marker in record.metadata.annotations and not record.deleting, deadline
     )
 
 
 async def _any_remains(source: StepContext, kind: Kind, matches: Callable[[Child], bool], deadline: float) -> bool:
-    async with source.projection_over({}, may_lack=[kind]) as projection:
+    async with source.projection_over({}, optional_kinds=[kind]) as projection:
         await projection.list(source.inputs.order.plane_namespace, [kind])
-        while any(map(matches, projection.seen.of_kind(kind))):
+        while any(map(matches, projection.observed.of_kind(kind))):
             if not await projection.next_change(deadline):
                 return True
     return False
@@ -150,11 +156,11 @@ def _blocked_verdict(ctx: StepContext, reference: Reference, holders: Sequence[M
     live = sorted(meta.name for meta in holders if not meta.deletion_timestamp)
     names = live or sorted(meta.name for meta in holders)
     if live:
-        advice = " ".join(filter(None, ("Delete them first.", reference.why, _UNDO)))
+        advice = " ".join(filter(None, ("Delete them first.", reference.explanation, _UNDO)))
     else:
         advice = "They are already being deleted, and this order will be deleted after them."
     message = (
         f"Deletion waits: {reference.source.kind}s in namespace {ctx.inputs.ref.namespace} refer to this order as their"
         f" {reference.noun}: {', '.join(map(repr, names))}. {advice}"
     )
-    return not_ready(ctx.kind.condition_types[0], reference.hold, message, FROZEN_SECONDS)
+    return not_ready(ctx.kind.condition_types[0], reference.blocked_reason, message, FROZEN_SECONDS)

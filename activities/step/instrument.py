@@ -31,7 +31,7 @@ _errors = _meter.create_counter(
 @contextmanager
 def instrument(condition: ConditionType) -> Iterator[None]:
     """Measures one step, under the metric name of its condition. Gates and removals are not measured."""
-    begun = time.perf_counter()
+    started_at = time.perf_counter()
     try:
         yield
     except Exception as error:
@@ -39,7 +39,7 @@ def instrument(condition: ConditionType) -> Iterator[None]:
             _errors.add(1, {"sub_reconciler": condition.metric, "condition_type": condition.type})
         raise
     finally:
-        observe(condition.metric, time.perf_counter() - begun)
+        observe(condition.metric, time.perf_counter() - started_at)
 
 
 def observe(metric: str, seconds: float) -> None:

@@ -28,7 +28,7 @@ class ProbeFilter:
 
         It sets `needs_inspection` if the child is such a probe, or has a finding.
         """
-        if self.inspection is None or not self.marks.own(child.metadata):
+        if self.inspection is None or not self.marks.owns(child.metadata):
             return True
         inspector = self.inspection.inspector
         if inspector.is_probe(child) or inspector.has_finding(child):
@@ -39,5 +39,7 @@ class ProbeFilter:
         """Returns the decision's outcome, with `needs_inspection` set."""
         # Request the inspection if the resource stays in use despite a False condition. Otherwise the workflow would
         # skip the resync of an order that has no True condition.
-        stays_in_use = self.inspection is not None and decision.verdict.reason in self.inspection.inspector.despite
+        stays_in_use = (
+            self.inspection is not None and decision.verdict.reason in self.inspection.inspector.inspected_reasons
+        )
         return decision.outcome.model_copy(update={"needs_inspection": self.needs_inspection or stays_in_use})

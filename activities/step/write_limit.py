@@ -123,12 +123,12 @@ class WriteLimiter(CustomSlotSupplier, Interceptor):
 
 
 class _ActivityCountingInterceptor(ActivityInboundInterceptor):
-    def __init__(self, inner: ActivityInboundInterceptor, window: WriteLimiter) -> None:
+    def __init__(self, inner: ActivityInboundInterceptor, limiter: WriteLimiter) -> None:
         super().__init__(inner)
-        self._window = window
+        self._limiter = limiter
 
     async def execute_activity(self, input: ExecuteActivityInput) -> Any:
-        with self._window.running():
+        with self._limiter.running():
             return await super().execute_activity(input)
 
 

@@ -325,4 +325,4 @@ def available(child: Object) -> bool:
     seen = parsed(child)
     if words := korc.terminal_error(seen):
         raise Unexpected(f"K-ORC has given up on {seen.metadata.name}: {words}")
-    return korc.up_to_date(seen)
+    return korc.is_up_to_date(seen)

@@ -28,7 +28,7 @@ from tests.bench.desk import PATIENCE, eventually
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.delivery.external_secrets import push_spec
 from workflows.keystone.manifests import import_manifest, managed_manifest
 from workflows.reconcile.naming import claim_name
@@ -158,7 +158,7 @@ def _objects(tenant: Tenant, plane: ControlPlane, role: str) -> Iterator[tuple[K
     ):
         declared = REGISTRY[kind.kind]
         ref = OrderRef(kind=kind.kind, cluster="", namespace=NAMESPACE, name=name)
-        children[kind] = Manifests(declared.marks(ref, ""), plane)
+        children[kind] = ChildManifests(declared.marks(ref, ""), plane)
         conditions = [_condition(each, "True") for each in ("Ready", *declared.condition_types_of({}))]
         order = {
             "metadata": {"namespace": NAMESPACE, "name": name, "finalizers": [finalizer(kind.kind)]},

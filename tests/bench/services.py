@@ -81,7 +81,7 @@ class ServiceDesk(Desk):
     ) -> None:
         account = self._declared(reg).account
         assert account is not None
-        login = delivery.source_secret_values(reg, account, Cloud.of(reg.plane), password)
+        login = delivery.source_secret_values(reg, account, Cloud.from_plane(reg.plane), password)
         source = with_values(delivery.source_secret(reg), login)
         marks = {**source["metadata"], "labels": dict(labels)}
         marks.pop("ownerReferences", None)

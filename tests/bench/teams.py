@@ -74,7 +74,7 @@ class TeamDesk(Desk):
         )
         joined = {f"{suffix}Ref": children.name(suffix) for suffix in ("role", "user", "project")}
         login = clouds.clouds_yaml_with_ids(
-            clouds.Cloud.of(self.plane), user["status"]["id"], password, project["status"]["id"]
+            clouds.Cloud.from_plane(self.plane), user["status"]["id"], password, project["status"]["id"]
         )
         await asyncio.gather(
             self.wrote(

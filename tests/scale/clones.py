@@ -80,7 +80,7 @@ def _with_another_role(text: str, status: Object, stem: str) -> str:
     """Replaces the id of the assignment's role, and the name of the Lease that claims its grant."""
     roles = (status["roleID"], uuid.uuid5(uuid.NAMESPACE_OID, status["roleID"] + stem).hex)
     old, new = (
-        claim_name("", "RoleAssignment", status["projectID"], f"{status['userID']}/{role}", exact=True)
+        claim_name("", "RoleAssignment", status["projectID"], f"{status['userID']}/{role}", case_sensitive=True)
         for role in roles
     )
     return text.replace(old, new).replace(*roles)

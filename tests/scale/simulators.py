@@ -65,7 +65,7 @@ class Simulators:
         async with asyncio.TaskGroup() as group:
             while True:
                 try:
-                    async for event in self.cluster.watch(kind, None, since, seconds=3600, silence=3600):
+                    async for event in self.cluster.watch(kind, None, since, seconds=3600, idle_timeout=3600):
                         meta = event["object"]["metadata"]
                         since = meta["resourceVersion"]
                         if event["type"] in ("ADDED", "MODIFIED") and _due(kind, event["object"]):

@@ -119,7 +119,7 @@ class Tenant:
         """The turn of the controllers that orders of this kind need. True if they have written."""
         self._controllers.calls.clear()
         await self.korc.turn(_CONTROLLED[kind])
-        if self.pushes and REGISTRY[kind].delivers:
+        if self.pushes and REGISTRY[kind].delivers_secret:
             await (self.service_eso if kind == SERVICE else self.eso).turn()
         return any(call.writes for call in self._controllers.calls)
 

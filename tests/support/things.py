@@ -8,7 +8,7 @@ from typing import Any
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_PROJECT
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.keystoneproject.manifests import marks
 from workflows.reconcile.order import OrderRef
 
@@ -43,8 +43,8 @@ def plane(
     )
 
 
-def project_manifests(ref: OrderRef, over: ControlPlane) -> Manifests:
-    return Manifests(marks(ref), over)
+def project_manifests(ref: OrderRef, over: ControlPlane) -> ChildManifests:
+    return ChildManifests(marks(ref), over)
 
 
 def project_name(ref: OrderRef) -> str:

@@ -59,8 +59,11 @@ def in_keystone_namespace(_: OrderRef, place: Place, index: OrderIndex) -> bool:
     return index.dependencies.has_keystone(*place)
 
 
-def keeps_all(_: OrderRef, __: Object) -> Keeps | None:
-    """The default for `EventSource.keeps`. Returns None, which means that all of an order's children may stay."""
+def keeps_all_children(_: OrderRef, __: Object) -> Keeps | None:
+    """The default for `EventSource.children_to_keep`.
+
+    Returns None, which means that all of an order's children may stay.
+    """
     return None
 
 
@@ -69,31 +72,31 @@ class EventSource:
     """One watched kind: which changes count, and which orders they affect.
 
     facts                  returns the fields of an object that count as a change
-    names                  the orders that an object names; they are also signaled when it stops naming them
-    near                   whether a named order can have children in a place; elsewhere its labels may be forged
-    looked_up              the orders that depend on an object without being named
-    awaited_by             the orders whose wait an event of the object may end, even if `facts` are unchanged
-    kept                   whether to keep a snapshot of an object of this name even if it concerns no order
+    named_orders           the orders that an object names; they are also signaled when it stops naming them
+    may_have_children_in   whether a named order can have children in a place; elsewhere its labels may be forged
+    dependent_orders       the orders that depend on an object without being named
+    waiting_orders         the orders whose wait an event of the object may end, even if `facts` are unchanged
+    always_snapshot        whether to keep a snapshot of an object of this name even if it concerns no order
     on_targets             the kind is watched on target clusters too
     is_followed            the objects are servers that ControlPlanes name, such as a MariaDB; their Secrets count too
     is_child               the objects are created for the orders that they affect
     irrelevant_when_ready  whether a Ready order can ignore this state, if only the controller changed the object
-    keeps                  returns an order's predicate for the names of children that may stay; others are removed
+    children_to_keep       returns an order's predicate for the names of children that may stay; others are removed
     """
 
     kind: Kind
     facts: Callable[[Object], object]
-    names: Mapper = no_orders
-    near: Near = in_plane_or_order_namespace
-    looked_up: Lookup = no_orders
-    awaited_by: Lookup = no_orders
-    kept: Callable[[str], bool] = never
+    named_orders: Mapper = no_orders
+    may_have_children_in: Near = in_plane_or_order_namespace
+    dependent_orders: Lookup = no_orders
+    waiting_orders: Lookup = no_orders
+    always_snapshot: Callable[[str], bool] = never
     on_targets: bool = False
     is_order: bool = False
     is_followed: bool = False
     is_child: bool = False
     irrelevant_when_ready: Callable[[Object], bool] = never
-    keeps: Callable[[OrderRef, Object], Keeps | None] = keeps_all
+    children_to_keep: Callable[[OrderRef, Object], Keeps | None] = keeps_all_children
 
     @property
     def metadata_only(self) -> bool:
@@ -109,11 +112,11 @@ class EventSource:
         return self.kind == CONTROL_PLANE and not self.is_order
 
 
-def by_own_name(kind: Kind, serves: Callable[[Object], bool] = lambda _body: True) -> Mapper:
+def by_own_name(kind: Kind, is_managed: Callable[[Object], bool] = lambda _body: True) -> Mapper:
     """Maps an order's object to its own reference, or to nothing if this installation does not manage it."""
 
     def orders(cluster: str, body: Object) -> Iterable[OrderRef]:
-        if serves(body):
+        if is_managed(body):
             yield OrderRef(kind=kind.kind, cluster=cluster, namespace=_namespace(body), name=body["metadata"]["name"])
 
     return orders
@@ -128,15 +131,15 @@ def combine_mappers(*mappings: Mapper) -> Mapper:
     return orders
 
 
-def by_labels(kind: Kind, *, at_home: bool = False) -> Mapper:
+def by_labels(kind: Kind, *, management_only: bool = False) -> Mapper:
     """Returns a mapping from a child to the order of this kind that the child's labels name.
 
-    The labels for name, namespace and cluster are all required, though the cluster may be empty. With `at_home`, the
-    kind is supported only on the management cluster and has no cluster label.
+    The labels for name, namespace and cluster are all required, though the cluster may be empty. With
+    `management_only`, the kind is supported only on the management cluster and has no cluster label.
     """
 
     def orders(_: str, body: Object) -> Iterable[OrderRef]:
-        if ref := order_from_labels(kind.kind, body["metadata"].get("labels") or {}, at_home=at_home):
+        if ref := order_from_labels(kind.kind, body["metadata"].get("labels") or {}, management_only=management_only):
             yield ref
 
     return orders
@@ -207,7 +210,7 @@ def by_deleted_id(_: str, body: Object, index: OrderIndex) -> Iterable[OrderRef]
 
     A KeystoneService names the other services of its type, and its status is outdated once one of them is gone.
     """
-    return () if changes.not_deleted(body) else index.orders_that_cite(changes.ids(body)[0])
+    return () if changes.not_deleted(body) else index.orders_that_refer_to(changes.ids(body)[0])
 
 
 def has_consumer_name(name: str) -> bool:
@@ -251,7 +254,7 @@ def _uses_store_in(ref: OrderRef, store: Object) -> bool:
     return ref.kind == KEYSTONE_SERVICE.kind and ref.namespace == _namespace(store)
 
 
-def of_kinds(names: Collection[str], lookup: Lookup) -> Lookup:
+def filter_by_kinds(names: Collection[str], lookup: Lookup) -> Lookup:
     """Limits a lookup to the orders of these kinds."""
     return lambda cluster, body, index: (ref for ref in lookup(cluster, body, index) if ref.kind in names)
 
@@ -270,10 +273,12 @@ def references_of(body: Object, registry: Registry) -> frozenset[Dependency]:
     return frozenset(named)
 
 
-def nested_secrets(followed: Dependency, body: Object, registry: Registry) -> frozenset[Dependency]:
+def nested_secrets(dependency: Dependency, body: Object, registry: Registry) -> frozenset[Dependency]:
     """Returns the Secrets that the spec of a server, such as a MariaDB, names in its own namespace."""
-    resource, cluster, namespace, _ = followed
-    readers = [kind.plane.nested[resource] for kind in registry if kind.plane and resource in kind.plane.nested]
+    resource, cluster, namespace, _ = dependency
+    readers = [
+        kind.plane.nested_secrets[resource] for kind in registry if kind.plane and resource in kind.plane.nested_secrets
+    ]
     return frozenset((SECRET, cluster, namespace, name) for read in readers for name in read(body.get("spec") or {}))
 
 
@@ -282,22 +287,22 @@ def by_nested_secret(cluster: str, body: Object, index: OrderIndex) -> Iterable[
     for followed in index.dependencies.servers_that_use((SECRET, cluster, _namespace(body), body["metadata"]["name"])):
         for ref in index.built_from(followed):
             use = index.registry[ref.kind].plane
-            if use is not None and followed[0] in use.nested:
+            if use is not None and followed[0] in use.nested_secrets:
                 yield ref
 
 
-def by_secret_name(delivering: Sequence[str]) -> Lookup:
+def by_secret_name(delivering_kinds: Sequence[str]) -> Lookup:
     """Returns a lookup from a Secret to the orders that depend on it, by its name and regardless of its labels.
 
     Those are an order `shop` for the Secret `shop-credentials`, and the orders whose ControlPlane or server names the
-    Secret. `delivering` has the kinds of order that deliver a Secret.
+    Secret. `delivering_kinds` has the kinds of order that deliver a Secret.
     """
 
     def orders(cluster: str, body: Object, index: OrderIndex) -> Iterable[OrderRef]:
         name = body["metadata"]["name"]
         if has_consumer_name(name):
             order_name = name.removesuffix(_CONSUMER)
-            for kind in delivering:
+            for kind in delivering_kinds:
                 ref = OrderRef(kind=kind, cluster=cluster, namespace=_namespace(body), name=order_name)
                 if ref in index:
                     yield ref

@@ -16,20 +16,20 @@ Name = tuple[str, str]
 class Snapshot(NamedTuple):
     """What the watcher keeps of one object.
 
-    facts      a digest of the fields that count as a change
-    written    a digest of the fields that its author writes
-    ids        its Keystone ids
-    orders     the orders that it names
-    our_marks  for an order that is not deleted, whether it has our finalizer, and whether it has conditions
-    unnamed    it is a K-ORC User or Service that has yet to get its real name
+    facts             a digest of the fields that count as a change
+    spec_digest       a digest of the fields that its author writes
+    ids               its Keystone ids
+    orders            the orders that it names
+    our_marks         for an order that is not deleted, whether it has our finalizer, and whether it has conditions
+    lacks_final_name  it is a K-ORC User or Service that has yet to get its real name
     """
 
     facts: bytes
-    written: bytes
+    spec_digest: bytes
     ids: tuple[str, ...]
     orders: frozenset[OrderRef]
     our_marks: tuple[bool, ...] = ()
-    unnamed: bool = False
+    lacks_final_name: bool = False
 
     @property
     def fingerprint_part(self) -> int:
@@ -63,9 +63,9 @@ def is_routine(type_: str, body: Object, before: Snapshot | None, after: Snapsho
     # its old ID are broken.
     if any(former and former != current for former, current in zip(before.ids, after.ids, strict=True)):
         return False
-    if after.written == before.written:
+    if after.spec_digest == before.spec_digest:
         return True
     # Two edits are still routine: the operator giving a child its final name, and the start of a deletion, which
     # `EventSource.irrelevant_when_ready` judges separately.
-    named_by_us = before.unnamed and KEYSTONE_ID in (body["metadata"].get("annotations") or {})
+    named_by_us = before.lacks_final_name and KEYSTONE_ID in (body["metadata"].get("annotations") or {})
     return named_by_us or not changes.not_deleted(body)

@@ -32,14 +32,16 @@ def sources_of(registry: Registry) -> tuple[EventSource, ...]:
     """Returns one source for each watched kind: orders, ControlPlanes, their dependencies, and children."""
     return (
         *(_order_source(registry, kind) for kind in registry),
-        EventSource(kinds.CONTROL_PLANE, changes.plane_facts, looked_up=mapping.by_plane, kept=lambda _: True),
+        EventSource(
+            kinds.CONTROL_PLANE, changes.plane_facts, dependent_orders=mapping.by_plane, always_snapshot=lambda _: True
+        ),
         *(
             EventSource(
                 store,
                 changes.spec_facts,
-                looked_up=mapping.by_store(store),
-                awaited_by=mapping.by_awaited_store,
-                kept=lambda _: True,
+                dependent_orders=mapping.by_store(store),
+                waiting_orders=mapping.by_awaited_store,
+                always_snapshot=lambda _: True,
             )
             for store in kinds.STORE_KINDS.values()
         ),
@@ -49,17 +51,19 @@ def sources_of(registry: Registry) -> tuple[EventSource, ...]:
 
 
 def _order_source(registry: Registry, kind: OrderKind) -> EventSource:
-    names = mapping.by_own_name(kind.resource, partial(registry.serves, kind.name))
+    names = mapping.by_own_name(kind.resource, partial(registry.manages, kind.name))
     keeps = partial(_keep_predicate, kind)
     return EventSource(
-        kind.resource, changes.order_facts, names, on_targets=kind.on_targets, is_order=True, keeps=keeps
+        kind.resource, changes.order_facts, names, on_targets=kind.on_targets, is_order=True, children_to_keep=keeps
     )
 
 
 def _server_source(registry: Registry, resource: Kind) -> EventSource:
     following = [kind.name for kind in registry if kind.plane and resource in kind.plane.follows]
-    lookup = mapping.of_kinds(following, mapping.by_reference(resource))
-    return EventSource(resource, changes.server_facts, looked_up=lookup, kept=lambda _: True, is_followed=True)
+    lookup = mapping.filter_by_kinds(following, mapping.by_reference(resource))
+    return EventSource(
+        resource, changes.server_facts, dependent_orders=lookup, always_snapshot=lambda _: True, is_followed=True
+    )
 
 
 def _keep_predicate(kind: OrderKind, ref: OrderRef, body: Object) -> Keeps | None:
@@ -68,61 +72,67 @@ def _keep_predicate(kind: OrderKind, ref: OrderRef, body: Object) -> Keeps | Non
     Such a name has the form of this order's children, but the order does not declare it, as after a restored backup.
     Returns None if the kind has no rule for which children stay.
     """
-    if kind.identity.keeps is None:
+    if kind.identity.children_to_keep is None:
         return None
-    declared = kind.identity.keeps(ref, ObservedOrder(spec=body.get("spec") or {}, status=body.get("status") or {}))
+    declared = kind.identity.children_to_keep(
+        ref, ObservedOrder(spec=body.get("spec") or {}, status=body.get("status") or {})
+    )
     marks = kind.marks(ref, "")
     prefix = marks.prefix
-    others = tuple(name for _, name in marks.also)
+    others = tuple(name for _, name in marks.unprefixed_children)
     return lambda name: declared(name) or not (name.startswith(prefix) or name in others)
 
 
 def _child_source(registry: Registry, resource: Kind) -> EventSource:
-    declared = [(kind, children) for kind in registry for children in kind.children if children.resource == resource]
+    declared = [
+        (kind, declaration) for kind in registry for declaration in kind.children if declaration.resource == resource
+    ]
     default = (
         (changes.korc_child_facts, changes.is_korc_child_healthy)
         if resource.group == KORC_GROUP
         else (changes.ready_child_facts, changes.is_ready_and_live)
     )
     facts, healthy = _SPECIAL.get(resource, default)
-    beside_keystone = any(children.beside is ChildLocation.KEYSTONE for _, children in declared)
+    beside_keystone = any(declaration.location is ChildLocation.KEYSTONE for _, declaration in declared)
     places = {
         mapping.in_keystone_namespace
-        if children.beside is ChildLocation.KEYSTONE
+        if declaration.location is ChildLocation.KEYSTONE
         else mapping.in_plane_or_order_namespace
-        for _, children in declared
+        for _, declaration in declared
     }
-    beside_remote_order = any(kind.on_targets and children.beside is ChildLocation.ORDER for kind, children in declared)
+    beside_remote_order = any(
+        kind.on_targets and declaration.location is ChildLocation.ORDER for kind, declaration in declared
+    )
     source = EventSource(
         resource,
         facts,
-        mapping.combine_mappers(*(mapper for kind, children in declared for mapper in _mappings(kind, children))),
-        near=lambda *where: any(near(*where) for near in places),
+        mapping.combine_mappers(*(mapper for kind, declaration in declared for mapper in _mappings(kind, declaration))),
+        may_have_children_in=lambda *where: any(near(*where) for near in places),
         on_targets=beside_keystone or beside_remote_order,
         is_child=True,
         irrelevant_when_ready=healthy,
     )
     if resource is kinds.KORC_SERVICE:
-        return replace(source, awaited_by=mapping.by_deleted_id)
+        return replace(source, waiting_orders=mapping.by_deleted_id)
     if resource is not kinds.SECRET:
         return source
-    by_name = mapping.by_secret_name([kind.name for kind in registry if kind.delivers])
+    by_name = mapping.by_secret_name([kind.name for kind in registry if kind.delivers_secret])
     return replace(
         source,
-        looked_up=by_name,
-        awaited_by=mapping.by_awaited_certificate,
-        kept=mapping.has_consumer_name,
+        dependent_orders=by_name,
+        waiting_orders=mapping.by_awaited_certificate,
+        always_snapshot=mapping.has_consumer_name,
     )
 
 
-def _mappings(kind: OrderKind, children: ChildDeclaration) -> Iterator[Mapper]:
+def _mappings(kind: OrderKind, declaration: ChildDeclaration) -> Iterator[Mapper]:
     """Yields the mappings from these children to their order.
 
     Every child is mapped by its labels. A child in the order's own namespace is also mapped by its owner reference.
     """
     # Tenants can write any label on a target cluster, so labels are trusted there only in Keystone's namespace.
-    labels = mapping.by_labels(kind.resource, at_home=not kind.on_targets)
-    yield labels if children.beside is ChildLocation.KEYSTONE else mapping.on_management(labels)
-    if children.beside is ChildLocation.ORDER:
+    labels = mapping.by_labels(kind.resource, management_only=not kind.on_targets)
+    yield labels if declaration.location is ChildLocation.KEYSTONE else mapping.on_management(labels)
+    if declaration.location is ChildLocation.ORDER:
         owner = mapping.by_owner(kind.resource)
         yield owner if kind.on_targets else mapping.on_management(owner)

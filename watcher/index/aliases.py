@@ -35,7 +35,7 @@ class ClusterAliases:
     def put(self, ref: OrderRef, uid: str) -> None:
         order = self._uids[ref] = (ref.kind, ref.key, uid)
         self._named.setdefault(order, set()).add(ref)
-        served = self.served(ref)
+        served = self.canonical_ref(ref)
         for other in self._named[order] - {served}:
             self._warn_about_duplicate(other.cluster, served.cluster)
 
@@ -52,19 +52,19 @@ class ClusterAliases:
         If `edge` and `edge-2` are one cluster and `edge` is removed, `shop/db@edge` is returned as `shop/db@edge-2`.
         """
         gone = [ref for ref in self._uids if ref.cluster == cluster]
-        served = [self._uids[ref] for ref in gone if self.served(ref) == ref]
+        served = [self._uids[ref] for ref in gone if self.canonical_ref(ref) == ref]
         for ref in gone:
             self.drop(ref)
         self._registered.pop(cluster, None)
         self._reported = {pair for pair in self._reported if cluster not in pair}
         return [min(self._named[order], key=self._registration_of) for order in served if order in self._named]
 
-    def served(self, ref: OrderRef) -> OrderRef:
+    def canonical_ref(self, ref: OrderRef) -> OrderRef:
         """Returns `ref` with the oldest of the cluster names under which that order is listed."""
         order = self._uids.get(ref)
         return min(self._named[order], key=self._registration_of) if order else ref
 
-    def doubles(self) -> Counter[tuple[str, str]]:
+    def count_duplicates(self) -> Counter[tuple[str, str]]:
         """Counts the orders that are listed under two names of one cluster. The key is (newer name, oldest name)."""
         counts = Counter[tuple[str, str]]()
         for named in self._named.values():

@@ -39,18 +39,18 @@ class OrderChecksums:
             if not total.objects:
                 del self._totals[owner]
 
-    def at(self, place: tuple[str, str, str]) -> Checksum:
+    def for_object(self, place: tuple[str, str, str]) -> Checksum:
         """Returns the total of the objects at this (cluster, namespace, name) that are no order's children.
 
         A Secret that a ControlPlane names is such an object.
         """
         return self._totals.get(place, Checksum())
 
-    def of(self, ref: OrderRef) -> Checksum:
+    def for_order(self, ref: OrderRef) -> Checksum:
         """Returns the total of the order, its children, and its delivered Secret even if that has no labels."""
         delivered = ref.cluster, ref.namespace, delivered_name(ref)
-        return _sum(self._totals.get(ref, Checksum()), self.at(delivered))
+        return _sum(self._totals.get(ref, Checksum()), self.for_object(delivered))
 
 
-def _sum(one: Checksum, other: Checksum) -> Checksum:
-    return Checksum(one.objects + other.objects, one.digest + other.digest, max(one.version, other.version))
+def _sum(first: Checksum, second: Checksum) -> Checksum:
+    return Checksum(first.objects + second.objects, first.digest + second.digest, max(first.version, second.version))

@@ -16,7 +16,7 @@ from workflows.reconcile.order import OrderRef
 _TYPES = ServiceTypes()
 
 
-def wanted_names(kind: OrderKind, ref: OrderRef, body: Object) -> tuple[str, ...]:
+def desired_names(kind: OrderKind, ref: OrderRef, body: Object) -> tuple[str, ...]:
     """Returns the order's names in one spelling, such as `("Project cafe",)` for the project `Café`."""
     if kind.identity.names is None:
         return ()

@@ -71,7 +71,7 @@ class PlaneHealth:
         self._unserved.discard(key)
         if body is None or not changes.not_deleted(body):
             return
-        if CONTROL_PLANE.kind in self._registry.resources and self._registry.serves(CONTROL_PLANE.kind, body):
+        if CONTROL_PLANE.kind in self._registry.resources and self._registry.manages(CONTROL_PLANE.kind, body):
             self._served.add(key)
         elif eligibility.has_our_status(body):
             self._unserved.add(key)

@@ -38,7 +38,7 @@ class PlaneViews:
         self._life = (plane.metadata.uid, plane.metadata.deletion_timestamp is None, plane.paused)
         login = changes.probed_login(body).partition(f" {MISSING_STORES}")[0]
         self._shared = {
-            (kind.name, remote): changes.digest(_shared(plane, kind, login, remote=remote))
+            (kind.name, remote): changes.digest(_shared_spec_digest(plane, kind, login, remote=remote))
             for kind in registry
             for remote in (False, True)
         }
@@ -73,12 +73,12 @@ class PlaneViews:
         plane = with_namespace_lists(self.plane, map(NamespaceAssignment.model_validate, entries), allowed)
         # A frozen order reports only why its namespace is not allowed, so other edits of the
         # ControlPlane do not affect it.
-        if refusal := kind.consent(ref, plane.key, plane):
+        if refusal := kind.check_assignment(ref, plane.key, plane):
             return refusal.message
         shared = self._shared[ref.kind, ref.cluster != self.plane.keystone_cluster]
         entry = plane.assignment(ref.namespace, ref.cluster)
         # If the order would be allowed even without a namespace assignment, edits of that assignment do not affect it.
-        needs_entry = kind.consent(ref, plane.key, with_namespace_lists(plane, (), allowed)) is not None
+        needs_entry = kind.check_assignment(ref, plane.key, with_namespace_lists(plane, (), allowed)) is not None
         if entry is None or not needs_entry:
             return [shared]
         unread = {"quotas"}
@@ -90,7 +90,7 @@ class PlaneViews:
         return facts
 
 
-def _shared(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -> object:
+def _shared_spec_digest(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -> object:
     """Returns the part of a plane that every order of this kind reads: fields of its spec, and the gates' result.
 
     login   the text that names the plane's admin login, or ""
@@ -102,9 +102,9 @@ def _shared(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -
     spec: dict[str, Any] = plane.spec.model_dump(exclude={"quota_endpoints"})
     # Drop the other services, because they only affect which namespaces are allowed, which is compared separately.
     spec["services"] = {"keystone": spec["services"]["keystone"]}
-    ignored = kind.plane.ignores
+    ignored = kind.plane.ignored_fields
     if not remote:
-        ignored += kind.plane.remote_only
+        ignored += kind.plane.remote_only_fields
     for path in ignored:
         *parents, field = path.split(".")
         part = spec
@@ -113,5 +113,5 @@ def _shared(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -
         del part[field]
     # Include the admin credential, so that replacing it signals the orders even if the spec and gates are unchanged.
     if login and check_admin_credential in kind.plane.gates:
-        return [spec, kind.gate(plane), login]
-    return [spec, kind.gate(plane)]
+        return [spec, kind.check_gates(plane), login]
+    return [spec, kind.check_gates(plane)]

@@ -26,13 +26,13 @@ class Registrations:
         self._tasks: dict[str, tuple[asyncio.Task[None], asyncio.Event]] = {}
         self._dirty: asyncio.Queue[str] = asyncio.Queue()
 
-    def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
-        if begins:
+    def on_list_page(self, items: Sequence[Object], *, is_first_page: bool = True, is_last_page: bool = True) -> None:
+        if is_first_page:
             self._present = set()
         for item in items:
             self._present.add(item["metadata"]["name"])
             self._handle_present(item)
-        if ends:
+        if is_last_page:
             for name in self._known.keys() - self._present:
                 self._handle_deleted(name)
 

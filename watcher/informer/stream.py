@@ -2,8 +2,8 @@
 
 A closed watch resumes at the last received version, after a backoff unless it was long-lived. A watch never starts
 without a version. The stream lists again if the version is too old (410, on the request or as an event), and when a
-watch has received nothing for `StreamTimings.silence` seconds. An API server sends no bookmarks for a kind that has not
-changed since its start, so only a list distinguishes a quiet watch from a dead one.
+watch has received nothing for `StreamTimings.idle_timeout` seconds. An API server sends no bookmarks for a kind that
+has not changed since its start, so only a list distinguishes a quiet watch from a dead one.
 
 A deleted namespace on a target cluster cannot be watched. It counts as empty, and is polled in case it is recreated.
 """
@@ -33,15 +33,15 @@ _log = logging.getLogger(__name__)
 class StreamTimings:
     """A stream's time limits and backoff, in seconds.
 
-    silence     a watch without data for this long is closed; bookmarks come every 60, readiness allows 90
-    lived_long  a watch that lasted this long resumes at once and resets the backoff
-    watch       the watch timeout requested from the server, plus a jitter of up to 50%
-    outage      data after a gap this long calls `on_recovery`, because orders have begun to back off by then
+    idle_timeout   a watch without data for this long is closed; bookmarks come every 60, readiness allows 90
+    stable_after   a watch that lasted this long resumes at once and resets the backoff
+    watch_timeout  the watch timeout requested from the server, plus a jitter of up to 50%
+    outage         data after a gap this long calls `on_recovery`, because orders have begun to back off by then
     """
 
-    silence: float = 70.0
-    lived_long: float = 30.0
-    watch: float = 280.0
+    idle_timeout: float = 70.0
+    stable_after: float = 30.0
+    watch_timeout: float = 280.0
     first_pause: float = 0.5
     longest_pause: float = 30.0
     unserved_pause: float = 60.0
@@ -51,8 +51,11 @@ class StreamTimings:
 class Listener(Protocol):
     """Receives a stream's lists and events."""
 
-    def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
-        """Receives one page of a list. `begins` marks the first page and `ends` the last. A list may start over."""
+    def on_list_page(self, items: Sequence[Object], *, is_first_page: bool = True, is_last_page: bool = True) -> None:
+        """Receives one page of a list.
+
+        `is_first_page` marks the first page and `is_last_page` the last. A list may start over.
+        """
 
     def on_event(self, type_: str, body: Object) -> None:
         """Receives one event: ADDED, MODIFIED or DELETED."""
@@ -60,10 +63,10 @@ class Listener(Protocol):
 
 @dataclass
 class _StreamProblem:
-    """A stream's current problem. Problems of the same `sort` are logged once. `failures` counts short watches."""
+    """A stream's current problem. Problems of the same `category` are logged once. `failures` counts short watches."""
 
-    sentence: str = ""
-    sort: str = ""
+    message: str = ""
+    category: str = ""
     failures: int = 0
 
 
@@ -86,7 +89,7 @@ class Stream:
         namespace: str | None = None,
         labels: dict[str, str] | None = None,
         metadata_only: bool = False,
-        pace: StreamTimings | None = None,
+        timings: StreamTimings | None = None,
         on_recovery: Callable[[], None] = lambda: None,
         on_served: Callable[[bool], None] = lambda _: None,
     ) -> None:
@@ -99,7 +102,7 @@ class Stream:
         self._trouble = _StreamProblem()
         self.listener = listener
         self._selection: dict[str, Any] = {"labels": labels, "metadata_only": metadata_only}
-        self._pace = pace or StreamTimings()
+        self._timings = timings or StreamTimings()
         self._on_recovery = on_recovery
         self._on_served = on_served
         self._version = ""
@@ -110,7 +113,7 @@ class Stream:
 
     @property
     def trouble(self) -> str:
-        return self._trouble.sentence
+        return self._trouble.message
 
     @property
     def _metric_labels(self) -> dict[str, str]:
@@ -128,7 +131,7 @@ class Stream:
 
     async def run(self) -> None:
         while True:
-            began = time.monotonic()
+            started_at = time.monotonic()
             unserved = False
             try:
                 if not self._version:
@@ -139,7 +142,7 @@ class Stream:
                 self._handle_missing_crd(error)
             except NamespaceGone:
                 self._handle_namespace_gone()
-                await asyncio.sleep(self._pace.longest_pause * random.uniform(0.9, 1.1))
+                await asyncio.sleep(self._timings.longest_pause * random.uniform(0.9, 1.1))
                 continue
             except Overloaded as error:
                 self._log_trouble(self._describe_error(error), f"{error.status} {error.reason}")
@@ -153,7 +156,7 @@ class Stream:
                     # List again, and log only at debug level, because this happens about every
                     # minute for a kind without changes.
                     self._version = ""
-                    _log.debug("%s: nothing received for %g s; listing again", self, self._pace.silence)
+                    _log.debug("%s: nothing received for %g s; listing again", self, self._timings.idle_timeout)
                 else:
                     self._log_trouble(self._describe_error(error), f"{error.status} {error.reason}")
             except Exception as error:
@@ -161,43 +164,48 @@ class Stream:
                 self._version = ""
                 self._log_trouble(f"{self}: cannot parse the response; listing again ({error!r:.200})", "unreadable")
             metrics.RECONNECTS.add(1, self._metric_labels)
-            if time.monotonic() - began >= self._pace.lived_long:
+            if time.monotonic() - started_at >= self._timings.stable_after:
                 self._trouble.failures = 0
             elif unserved:
-                await asyncio.sleep(self._pace.unserved_pause * random.uniform(0.9, 1.1))
+                await asyncio.sleep(self._timings.unserved_pause * random.uniform(0.9, 1.1))
             else:
                 await asyncio.sleep(self._next_pause())
 
     async def _list(self) -> None:
         """Lists the kind, and passes it to the listener page by page, because whole lists would exhaust the memory."""
         version = ""
-        begins = True
-        ends = False
+        is_first_page = True
+        is_last_page = False
         pages = self.cluster.pages(self.kind, self.namespace, **self._selection)
-        while not ends:
+        while not is_last_page:
             async with self.cluster.paging:
                 page = await anext(pages)
             version = page["metadata"].get("resourceVersion")
             if not version:
                 text = "the list has no resourceVersion"
                 raise ClusterError(f"listing {self.kind.plural}", 0, "NoVersion", text)
-            ends = not page["metadata"].get("continue")
-            if ends:
+            is_last_page = not page["metadata"].get("continue")
+            if is_last_page:
                 self.served = True
                 self._on_served(True)
                 self.answered.set()
                 metrics.RELISTS.add(1, self._metric_labels)
-            self.listener.listed(page["items"], begins=begins, ends=ends)
-            begins = False
+            self.listener.on_list_page(page["items"], is_first_page=is_first_page, is_last_page=is_last_page)
+            is_first_page = False
             # Release this page's memory before waiting for the next page.
             del page
         self._version = version
         self._mark_fresh()
 
     async def _watch(self) -> None:
-        seconds = int(self._pace.watch * random.uniform(1, 1.5)) or 1
+        seconds = int(self._timings.watch_timeout * random.uniform(1, 1.5)) or 1
         events = self.cluster.watch(
-            self.kind, self.namespace, self._version, seconds=seconds, silence=self._pace.silence, **self._selection
+            self.kind,
+            self.namespace,
+            self._version,
+            seconds=seconds,
+            idle_timeout=self._timings.idle_timeout,
+            **self._selection,
         )
         async for event in events:
             body: Object = event["object"]
@@ -208,19 +216,19 @@ class Stream:
             self._mark_fresh()
 
     def _mark_fresh(self) -> None:
-        if self.age > self._pace.outage:
+        if self.age > self._timings.outage:
             self._on_recovery()
         self.fresh_at = time.monotonic()
         if self.trouble:
             _log.info("%s: recovered", self)
-            self._trouble.sentence = ""
+            self._trouble.message = ""
 
     def _next_pause(self) -> float:
         """Counts a failure, and returns the exponential backoff in seconds.
 
         Jitter keeps the streams from all reconnecting at the same moment.
         """
-        limit = exponential_backoff(self._pace.first_pause, self._trouble.failures, self._pace.longest_pause)
+        limit = exponential_backoff(self._timings.first_pause, self._trouble.failures, self._timings.longest_pause)
         self._trouble.failures += 1
         return random.uniform(0, limit)
 
@@ -241,7 +249,7 @@ class Stream:
         self._version = ""
         self.served = True
         self.answered.set()
-        self.listener.listed([])
+        self.listener.on_list_page([])
         self.fresh_at = time.monotonic()
         sentence = f"{self}: the namespace does not exist; you can remove it from the cluster's registration Secret"
         self._log_trouble(sentence, "gone", logging.INFO)
@@ -257,12 +265,12 @@ class Stream:
             return f"{self}: the cluster rejected the watcher's credentials; renew them ({error})"
         return f"{self}: {error}"
 
-    def _log_trouble(self, sentence: str, sort: str, level: int = logging.WARNING) -> None:
-        """Logs a problem. Repetitions of the same `sort` are logged at debug level, even if the text differs."""
-        is_repeated = bool(self.trouble) and sort == self._trouble.sort
+    def _log_trouble(self, sentence: str, category: str, level: int = logging.WARNING) -> None:
+        """Logs a problem. Repetitions of the same `category` are logged at debug level, even if the text differs."""
+        is_repeated = bool(self.trouble) and category == self._trouble.category
         _log.log(logging.DEBUG if is_repeated else level, "%s", sentence)
-        self._trouble.sentence = sentence
-        self._trouble.sort = sort
+        self._trouble.message = sentence
+        self._trouble.category = category
 
 
 def cluster_name(name: str) -> str:

@@ -76,14 +76,14 @@ class Backlog:
     def __contains__(self, ref: OrderRef) -> bool:
         return ref in self.converged or ref in self.urgent
 
-    def add(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
+    def add(self, unconverged_orders: Sequence[OrderRef], converged_orders: Sequence[OrderRef]) -> None:
         index = self._index
-        due = [ref for ref in converged if index.statistics.is_pressing(ref)]
+        due = [ref for ref in converged_orders if index.statistics.is_pressing(ref)]
         # Orders without a status for their current generation come first, because a user is waiting for that status.
-        for ref in sorted((*due, *unconverged), key=lambda ref: not index.is_unreported(ref)):
+        for ref in sorted((*due, *unconverged_orders), key=lambda ref: not index.is_unreported(ref)):
             self.urgent.add(ref, index.tenant(ref), first=index.statistics.is_pressing(ref))
             self.converged.discard(ref)
-        for ref in converged:
+        for ref in converged_orders:
             if ref not in self.urgent:
                 self.converged.add(ref, index.tenant(ref))
         self.filled.set()

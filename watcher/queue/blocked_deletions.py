@@ -21,7 +21,7 @@ async def signal_blocked(index: OrderIndex, enqueue: Callable[[Iterable[OrderRef
     while True:
         await asyncio.sleep(LINGERING.total_seconds())
         # The object count includes the order itself, so a count of one means that it has no children.
-        childless = {ref for ref in index.links.deleted() if index.tally.of(ref).objects <= 1}
+        childless = {ref for ref in index.links.deleted() if index.checksums.for_order(ref).objects <= 1}
         lingering = childless & previous
         if blocked := {target for ref in lingering - handled for target in index.links.blocked_by(ref)}:
             enqueue(blocked)

@@ -77,7 +77,7 @@ class Checkpoint:
         After an upgrade all may differ, so the sequence matters. It alternates between the orders with the most recent
         write, and those with an unusual number of children for their kind, which may have lost a child.
         """
-        totals = {ref: self._index.tally.of(ref) for ref in orders}
+        totals = {ref: self._index.checksums.for_order(ref) for ref in orders}
         alike = Counter((ref.kind, total.objects) for ref, total in totals.items())
         changed = [ref for ref in totals if self._fingerprint(ref) not in self._loaded]
         latest = sorted(changed, key=lambda ref: -totals[ref].version)
@@ -95,7 +95,7 @@ class Checkpoint:
         while True:
             # An order that still awaits a signal is left out, so that the next start signals it.
             unsignalled = {*undecided(), *self._queue.unsent, *filter(self._queue.in_backlog, self._index)}
-            state = (self._index.tally.edits, self._index.links.edits, frozenset(self._index.unserved), unsignalled)
+            state = (self._index.checksums.edits, self._index.links.edits, frozenset(self._index.unserved), unsignalled)
             if state != saved:
                 try:
                     await self._save(ref for ref in self._index if ref not in unsignalled)
@@ -117,5 +117,5 @@ class Checkpoint:
             self._stored = annotations
 
     def _fingerprint(self, ref: OrderRef) -> bytes:
-        own = f"{ref.workflow_id} {self._index.tally.of(ref).digest} ".encode()
-        return hashlib.blake2b(own + self._index.surroundings(ref), digest_size=_SIZE).digest()
+        own = f"{ref.workflow_id} {self._index.checksums.for_order(ref).digest} ".encode()
+        return hashlib.blake2b(own + self._index.surroundings_checksum(ref), digest_size=_SIZE).digest()

@@ -45,23 +45,23 @@ class LockoutListener:
         self._due: dict[_Key, float] = {}
         self._changed = asyncio.Event()
 
-    def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
-        if begins:
+    def on_list_page(self, items: Sequence[Object], *, is_first_page: bool = True, is_last_page: bool = True) -> None:
+        if is_first_page:
             self._present = set()
         for lease in items:
             self._present.add(_key(lease))
-            self._record(_key(lease), Lockout.of(lease))
-        if ends:
+            self._record(_key(lease), Lockout.from_lease(lease))
+        if is_last_page:
             for key in self._known.keys() - self._present:
                 self._record(key, None)
 
     def on_event(self, type_: str, body: Object) -> None:
-        self._record(_key(body), None if type_ == "DELETED" else Lockout.of(body))
+        self._record(_key(body), None if type_ == "DELETED" else Lockout.from_lease(body))
 
     def children_changed(self, orders: Iterable[OrderRef]) -> None:
         places = set(map(_tenant_key, orders))
         for key, lockout in self._known.items():
-            if lockout.closed and _tenant_key(lockout) in places:
+            if lockout.is_closed and _tenant_key(lockout) in places:
                 self._signal_soon(key)
 
     def run_ended(self, namespace: str, name: str) -> None:
@@ -118,8 +118,8 @@ class LockoutListener:
         lockout = self._known.get(key)
         if lockout is None:
             return
-        self._due[key] = time.monotonic() + (SETTLED_SECONDS if lockout.settled else UNSETTLED_SECONDS)
-        if lockout.closed and lockout.report is not None:
+        self._due[key] = time.monotonic() + (SETTLED_SECONDS if lockout.is_settled else UNSETTLED_SECONDS)
+        if lockout.is_closed and lockout.report is not None:
             # Signal the orders that do not report the revocation yet, because at startup the Lease
             # may have been listed before them.
             here = [ref for ref in self._affected_orders(lockout) if ref.cluster == lockout.cluster]
@@ -142,12 +142,12 @@ class LockoutListener:
         return [ref for ref in orders if _tenant_key(ref) == _tenant_key(lockout)]
 
 
-def _tenant_key(of: OrderRef | Lockout) -> tuple[str, bool]:
+def _tenant_key(subject: OrderRef | Lockout) -> tuple[str, bool]:
     """Returns the tenant's namespace, and whether it is on a target cluster. This matches lockouts with orders.
 
     The cluster's name is left out, because a cluster can be renamed or registered under two names.
     """
-    return of.namespace, bool(of.cluster)
+    return subject.namespace, bool(subject.cluster)
 
 
 def _key(lease: Object) -> _Key:

@@ -122,7 +122,7 @@ class DependencyProbes:
         return await asyncio.to_thread(_is_openbao_healthy, store["spec"]["provider"]["vault"]["server"], pair)
 
 
-def _is_openbao_healthy(server: str, pair: Mapping[str, bytes]) -> bool:
+def _is_openbao_healthy(server: str, tls_data: Mapping[str, bytes]) -> bool:
     """True if OpenBao answers its health check, or if its certificate is not trusted.
 
     An untrusted certificate counts as available, because only an order's step can repair the trust.
@@ -132,10 +132,10 @@ def _is_openbao_healthy(server: str, pair: Mapping[str, bytes]) -> bool:
 
     until = time.monotonic() + _REQUEST_SECONDS
     connection = OpenBaoConnection(
-        OpenBaoAddress(server=server), build_tls_context(pair), "no login", _REQUEST_SECONDS, until
+        OpenBaoAddress(server=server), build_tls_context(tls_data), "no login", _REQUEST_SECONDS, until
     )
     try:
-        connection.ask("GET", "sys/health")
+        connection.request("GET", "sys/health")
     except OpenBaoError as error:
         # Any HTTP status below 500 means that OpenBao is up. A standby node, for example, returns 429.
         return error.untrusted or 0 < error.status < 500

@@ -13,25 +13,28 @@ from workflows.reconcile.order import TURN_SECONDS
 class RateLimits:
     """The work queue's limits. Times are in seconds.
 
-    fold        minimum interval between two signals to an order
-    fold_child  the same for events of children; longer, as a signal costs four history events and a workflow task
-    hold        the longest time that events of children are held back while their order has no current status
-    turn        the longest time that a signal is deferred for other orders. After it, the order reports its wait
-    blocked     the same limit for `Deferral.BLOCKED`, and for `Deferral.EXPECTED` once no more orders arrive
-    gone        the same limit for `Deferral.GONE`
-    per_second  signals per second in total, with a burst of one second's worth
-    cold        signals per second to converged orders at a cold start
+    min_interval           minimum interval between two signals to an order
+    child_min_interval     the same for events of children; longer, as a signal costs four history events and a workflow
+                           task
+    max_child_delay        the longest time that events of children are held back while their order has no current
+                           status
+    max_deferral           the longest time that a signal is deferred for other orders. After it, the order reports its
+                           wait
+    max_blocked_deferral   the same limit for `Deferral.BLOCKED`, and for `Deferral.EXPECTED` once no more orders arrive
+    max_gone_deferral      the same limit for `Deferral.GONE`
+    per_second             signals per second in total, with a burst of one second's worth
+    cold_start_per_second  signals per second to converged orders at a cold start
     """
 
-    fold: float = 0.2
-    fold_child: float = 5.0
-    hold: float = 20.0
-    turn: float = TURN_SECONDS
-    blocked: float = 2.0
-    gone: float = 1.0
+    min_interval: float = 0.2
+    child_min_interval: float = 5.0
+    max_child_delay: float = 20.0
+    max_deferral: float = TURN_SECONDS
+    max_blocked_deferral: float = 2.0
+    max_gone_deferral: float = 1.0
     per_second: float = 50.0
     concurrency: int = 10
-    cold: float = 10.0
+    cold_start_per_second: float = 10.0
     first_pause: float = 0.5
     longest_pause: float = 30.0
 

@@ -98,14 +98,14 @@ class PeriodicResyncs:
     def _is_eligible(self, ref: OrderRef) -> bool:
         index = self._index
         kind = index.registry[ref.kind]
-        if kind.inspection is None and not kind.delivers:
+        if kind.inspection is None and not kind.delivers_secret:
             # ControlPlanes and CredentialRotations have nothing to resync.
             return False
         if index.reports(ref, changes.PASSWORD_REJECTED):
             # A resync would try the rejected password again, and Keystone could lock the user out.
             return False
         # Requiring Ready also excludes paused, frozen and revoked orders.
-        return index.is_ready(ref) and index.names.served(ref) == ref
+        return index.is_ready(ref) and index.names.canonical_ref(ref) == ref
 
     def _is_admin_rejected(self, plane: Plane) -> bool:
         views = self._index.planes.get(plane)
@@ -116,14 +116,14 @@ class PeriodicResyncs:
 
     async def _resync(self, ref: OrderRef) -> None:
         """Signals the order. If it asks Keystone, waits until its probes have come and gone."""
-        before = self._index.tally.of(ref)
+        before = self._index.checksums.for_order(ref)
         await self._signaller.send_resync(ref)
         if self._index.registry[ref.kind].inspection is None:
             return
         deadline = time.monotonic() + _INSPECTION_SECONDS
         while time.monotonic() < deadline:
             await asyncio.sleep(0.2)
-            now = self._index.tally.of(ref)
+            now = self._index.checksums.for_order(ref)
             if now.version > before.version and now.objects <= before.objects:
                 break
         await asyncio.sleep(_REPORT_SECONDS)

@@ -65,7 +65,7 @@ class StartupSignals:
 
     async def run(self, cluster: str, streams: Sequence[Stream]) -> None:
         """Waits for these streams' first lists, and adds the cluster's orders that need a signal to the backlog."""
-        began = time.monotonic()
+        started_at = time.monotonic()
         # When a cluster reconnects, the checkpoint from startup is outdated, so all of its Ready orders are signaled.
         is_again = cluster in self._compared
         self._compared.add(cluster)
@@ -76,7 +76,7 @@ class StartupSignals:
         self._queue.add_to_backlog(unconverged, ())
         # One list that never completes must not keep the Ready orders from being checked.
         if not await _wait_for_first_lists(streams, COMPARED_SECONDS - HELD_SECONDS):
-            self._enqueue_ready(cluster, every=is_again)
+            self._enqueue_ready(cluster, all_orders=is_again)
             await _wait_for_first_lists(streams)
 
         # Now that all lists are complete, signal again the orders that may have been reconciled earlier, because the
@@ -87,13 +87,13 @@ class StartupSignals:
         if not in_time:
             once_more += unconverged
         self._queue.add_to_backlog((), once_more)
-        signalled, orders = self._enqueue_ready(cluster, every=is_again)
+        signalled, orders = self._enqueue_ready(cluster, all_orders=is_again)
         self._listing.discard(cluster)
         own = [stream for stream in streams if stream.cluster.name == cluster]
         _log.info(
             "watching %s: %d of %d kinds are installed, listed in %.1f s; %d of %d Ready orders will be checked",
-            cluster_name(cluster), sum(stream.served is True for stream in own), len(own), time.monotonic() - began,
-            signalled, orders,
+            cluster_name(cluster), sum(stream.served is True for stream in own), len(own),
+            time.monotonic() - started_at, signalled, orders,
         )  # fmt: skip
 
     def _dependent_orders(self, cluster: str) -> list[OrderRef]:
@@ -101,11 +101,11 @@ class StartupSignals:
         beside = self._index.with_keystone_on(cluster)
         return [ref for ref in self._index if cluster in ("", ref.cluster) or ref in beside]
 
-    def _enqueue_ready(self, cluster: str, *, every: bool) -> tuple[int, int]:
+    def _enqueue_ready(self, cluster: str, *, all_orders: bool) -> tuple[int, int]:
         """Adds to the backlog the cluster's Ready orders that differ from the checkpoint.
 
-        It adds all Ready orders if `every` is set, or if the checkpoint is from another release. Returns the number of
-        added orders and the number of Ready orders.
+        It adds all Ready orders if `all_orders` is set, or if the checkpoint is from another release. Returns the
+        number of added orders and the number of Ready orders.
         """
         # Skip the orders on other clusters that are still being listed. The `run` call for each of those handles them.
         others = self._listing - {cluster}
@@ -113,9 +113,11 @@ class StartupSignals:
             ref for ref in self._dependent_orders(cluster) if self._index.is_ready(ref) and ref.cluster not in others
         ]
         changed = self._checkpoint.changed(ready)
-        trusts_checkpoint = self._checkpoint.is_current and not every
+        trusts_checkpoint = self._checkpoint.is_current and not all_orders
         wanted = changed if trusts_checkpoint else ready
-        self._queue.add_to_backlog((), sorted(map(self._index.names.served, wanted), key=lambda ref: ref.workflow_id))
+        self._queue.add_to_backlog(
+            (), sorted(map(self._index.names.canonical_ref, wanted), key=lambda ref: ref.workflow_id)
+        )
         self._queue.prefer(changed)
         return len(wanted), len(ready)
 

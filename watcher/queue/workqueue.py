@@ -72,34 +72,34 @@ class WorkQueue:
     def oldest(self) -> float:
         """The age in seconds of the oldest pending signal, without the orders that Temporal rejects individually."""
         waiting = itertools.chain(self._pending.values(), self._in_flight.values())
-        times = [self._waits_since(signal) for signal in waiting if not signal.alone]
+        times = [self._waits_since(signal) for signal in waiting if not signal.fails_alone]
         return max(0.0, time.monotonic() - min(times)) if times else 0.0
 
     def _waits_since(self, signal: PendingSignal) -> float:
         if signal.attempts:
             return signal.since
         # A deferred or rate-limited signal does not count as stuck as long as Temporal accepts other signals.
-        return max(signal.since, signal.wait_ends, self._accepted_at)
+        return max(signal.since, signal.deferred_until, self._accepted_at)
 
     def enqueue(
         self,
         orders: Iterable[OrderRef],
         *,
-        of_child: bool = False,
+        from_child: bool = False,
         irrelevant_when_ready: bool = False,
         origin: Hashable | None = None,
         may_wait: bool = False,
     ) -> None:
         """Schedules a signal for each order.
 
-        of_child               the event came from a child
+        from_child             the event came from a child
         irrelevant_when_ready  a Ready order can ignore the event
         origin                 a key for the object; a later event with the same key supersedes this event
         may_wait               the signal may be deferred while the order waits for other orders
         """
         now = time.monotonic()
-        fold = self._rates.fold_child if of_child else self._rates.fold
-        for ref in map(self._index.names.served, orders):
+        fold = self._rates.child_min_interval if from_child else self._rates.min_interval
+        for ref in map(self._index.names.canonical_ref, orders):
             # Remove the order from the backlog only if this signal is certain to be sent. Other signals can be dropped
             # if the order is Ready.
             if not irrelevant_when_ready and origin is None:
@@ -111,19 +111,24 @@ class WorkQueue:
                 self._schedule(ref, signal)
             else:
                 metrics.SIGNALS.add(1, {"outcome": "folded"})
-            signal.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin, may_wait=may_wait)
+            signal.add(
+                from_child=from_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin, may_wait=may_wait
+            )
             # Move the signal forward if this event has a shorter merge interval, or if the signal is deferred, because
             # the event may have removed the cause.
-            if fold < signal.fold or signal.wait is not None:
-                signal.fold = min(fold, signal.fold)
-                due = max(now, signalled_at + signal.fold)
-                if not signal.attempts and due < signal.due:
-                    signal.due = due
+            if fold < signal.min_interval or signal.deferral is not None:
+                signal.min_interval = min(fold, signal.min_interval)
+                due_at = max(now, signalled_at + signal.min_interval)
+                if not signal.attempts and due_at < signal.due:
+                    signal.due = due_at
                     self._schedule(ref, signal)
 
-    def add_to_backlog(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
-        """Schedules signals without an event: first for unconverged orders, then the others at `RateLimits.cold`."""
-        self._backlog.add(unconverged, converged)
+    def add_to_backlog(self, unconverged_orders: Sequence[OrderRef], converged_orders: Sequence[OrderRef]) -> None:
+        """Schedules signals without an event: first for unconverged orders, and then for the others.
+
+        `RateLimits.cold_start_per_second` limits the signals to the others.
+        """
+        self._backlog.add(unconverged_orders, converged_orders)
 
     def prefer(self, orders: Sequence[OrderRef]) -> None:
         """Moves these Ready orders to the front of their tenant's queue in the backlog."""
@@ -153,8 +158,8 @@ class WorkQueue:
             while ref := self._due.pop():
                 signal = self._pending[ref]
                 signal.update_wait(ref, self._index, self._rates)
-                if signal.wait_ends > time.monotonic():
-                    self._defer(ref, signal, signal.wait_ends)
+                if signal.deferred_until > time.monotonic():
+                    self._defer(ref, signal, signal.deferred_until)
                 elif signal.is_held(ref, self._index, self._rates):
                     self._defer(ref, signal, time.monotonic() + _HELD_SECONDS)
                 elif not signal.matters_when_ready and self._index.is_ready(ref):
@@ -171,16 +176,16 @@ class WorkQueue:
 
     def _collect_due(self) -> None:
         while self._queue and self._queue[0][0] <= time.monotonic():
-            due, _, ref = heapq.heappop(self._queue)
+            due_at, _, ref = heapq.heappop(self._queue)
             signal = self._pending.get(ref)
             # Skip stale heap entries, whose signal was rescheduled, dropped or sent, and orders
             # with a signal in flight.
-            if signal is not None and signal.due == due and ref not in self._in_flight:
+            if signal is not None and signal.due == due_at and ref not in self._in_flight:
                 self._due.add(ref, self._index.tenant(ref), first=self._index.statistics.is_pressing(ref))
 
-    def _defer(self, ref: OrderRef, signal: PendingSignal, due: float) -> None:
-        signal.due = due
-        heapq.heappush(self._queue, (due, next(self._count), ref))
+    def _defer(self, ref: OrderRef, signal: PendingSignal, due_at: float) -> None:
+        signal.due = due_at
+        heapq.heappush(self._queue, (due_at, next(self._count), ref))
 
     async def _send(self, ref: OrderRef) -> None:
         signal = self._in_flight[ref]
@@ -198,7 +203,7 @@ class WorkQueue:
             self._forget_later(ref, signalled_at)
             # `_schedule` leaves out an order that is in flight, so a retry or a new event is scheduled only now.
             if again := self._pending.get(ref):
-                again.due = max(again.due, signalled_at + again.fold)
+                again.due = max(again.due, signalled_at + again.min_interval)
                 self._schedule(ref, again)
 
     def _schedule(self, ref: OrderRef, signal: PendingSignal) -> None:
@@ -217,7 +222,7 @@ class WorkQueue:
 
     def _log_rejection(self, ref: OrderRef, signal: PendingSignal, error: SignalNotAccepted) -> None:
         """Warns once about an outage, and once about each order's own problem. Repetitions go to the debug log."""
-        if signal.alone:
+        if signal.fails_alone:
             is_repeated = signal.attempts > 1
         else:
             is_repeated = str(error) == self._last_error
@@ -235,7 +240,7 @@ class WorkQueue:
         _log.info("Temporal accepts signals again; %d are pending", len(self._pending))
         for ref, signal in self._pending.items():
             # Temporal's outage is over, so retry the signals that it rejected without waiting for their backoff.
-            if signal.attempts and not signal.alone:
+            if signal.attempts and not signal.fails_alone:
                 signal.due = min(signal.due, time.monotonic())
                 self._schedule(ref, signal)
 
@@ -246,7 +251,7 @@ class WorkQueue:
             if self._signalled_at.get(ref) == signalled_at:
                 del self._signalled_at[ref]
 
-        longest = max(self._rates.fold, self._rates.fold_child)
+        longest = max(self._rates.min_interval, self._rates.child_min_interval)
         asyncio.get_running_loop().call_later(max(0.0, signalled_at + longest - time.monotonic()) + 0.05, forget)
 
     async def _feed(self) -> None:
@@ -267,6 +272,6 @@ class WorkQueue:
                 if time.monotonic() - asked_at >= 1:
                     busy = await self._signaller.queued_tasks() > _BUSY_TASKS
                     asked_at = time.monotonic()
-                await asyncio.sleep(max(1 / self._rates.cold, 1 if busy else 0))
+                await asyncio.sleep(max(1 / self._rates.cold_start_per_second, 1 if busy else 0))
                 if ref := self._backlog.converged.pop():
                     self.enqueue([ref])

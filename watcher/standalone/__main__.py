@@ -23,9 +23,9 @@ def main(argv: Sequence[str] | None = None, *, prog: str = "python -m watcher.st
     """Runs all parts and exits: 0 after a requested stop, 1 with a message after a failure."""
     parser = start.parser_for(prog, _PURPOSE, _SETTINGS)
     add_options(parser)
-    given = start.parse_arguments(parser, argv)
-    values = take_settings(given)
-    options = RunOptions(**vars(given), ignored=drop_unused())
+    arguments = start.parse_arguments(parser, argv)
+    values = take_settings(arguments)
+    options = RunOptions(**vars(arguments), ignored=drop_unused())
     settings = start.load_settings_or_exit(RunSettings, parser, **values)
     with start.importing():
         from watcher.standalone.program import run

@@ -32,7 +32,7 @@ async def check_prepared(
     """Raises CannotStart if our namespace or a CRD is missing. The message has the command that creates them."""
     await _wait_for_cluster(cluster, settings.operator_namespace)
     check = partial(_check_namespace_and_crds, cluster, settings, registry, cluster_options)
-    await retry_transient_errors(check, patience=startup_patience())
+    await retry_transient_errors(check, timeout=startup_patience())
 
 
 async def _check_namespace_and_crds(
@@ -58,7 +58,7 @@ async def _check_namespace_and_crds(
 async def _wait_for_cluster(cluster: Cluster, namespace: str) -> None:
     request = partial(cluster.get, LEASE, namespace, NAME)
     try:
-        await retry_transient_errors(request, patience=startup_patience(), pause=3, longest_pause=3)
+        await retry_transient_errors(request, timeout=startup_patience(), pause=3, longest_pause=3)
     except ClusterError as error:
         if error.status == 403:
             raise CannotStart(
@@ -86,7 +86,7 @@ class OtherInstallations:
         Without `take_over`, it also raises for an idle Lease of an installation with an external Temporal, because the
         workers of that installation may still be running.
         """
-        await retry_transient_errors(partial(self._check, take_over=take_over), patience=startup_patience())
+        await retry_transient_errors(partial(self._check, take_over=take_over), timeout=startup_patience())
 
     async def _check(self, *, take_over: bool) -> None:
         try:
@@ -99,7 +99,7 @@ class OtherInstallations:
             return
         for lease in leases:
             namespace = lease["metadata"]["namespace"]
-            if not Installation.of(lease).is_run and not take_over:
+            if not Installation.from_lease(lease).is_run and not take_over:
                 raise CannotStart(
                     f"{beside_external_message(lease)}. If that installation was permanently removed, delete its Lease"
                 )

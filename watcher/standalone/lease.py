@@ -50,8 +50,8 @@ class SoleLeader(Leader):
     def _lease_description(self) -> str:
         return f"the Lease {self._namespace}/{NAME}"
 
-    async def acquire(self, waiting: Callable[[str], None]) -> None:
-        """Waits until it holds the Lease, and calls `waiting` with the reason of each wait. Raises CannotStart."""
+    async def acquire(self, on_wait: Callable[[str], None]) -> None:
+        """Waits until it holds the Lease, and calls `on_wait` with the reason of each wait. Raises CannotStart."""
         while True:
             self._renewed_at = time.monotonic()
             if await self._acquire_or_renew():
@@ -63,7 +63,7 @@ class SoleLeader(Leader):
                     " in that namespace, which must exist"
                 )
             self.has_waited = True
-            waiting(self._why_waiting())
+            on_wait(self._why_waiting())
             await asyncio.sleep(1)
         self.leading = True
 
@@ -74,11 +74,11 @@ class SoleLeader(Leader):
             async with asyncio.timeout(self._renewed_at + allowed - time.monotonic()) as limit:
                 while self._holder == self._identity:
                     asleep = await _pause(self._renew / 2)
-                    began = asyncio.get_running_loop().time()
+                    started_at = asyncio.get_running_loop().time()
                     if await self._acquire_or_renew():
-                        limit.reschedule(began + allowed)
+                        limit.reschedule(started_at + allowed)
                     elif asleep:
-                        limit.reschedule((limit.when() or began) - asleep)
+                        limit.reschedule((limit.when() or started_at) - asleep)
                 return f"{self._lease_description} was taken by {self._holder or 'another installation'}"
         return f"{self._lease_description} could not be renewed for {allowed:g} s"
 
@@ -87,7 +87,7 @@ class SoleLeader(Leader):
 
         Its workers may outlast its watcher. The result is 0 if the Lease was new or came from another `run`.
         """
-        if self._previous is None or Installation.of(self._previous).is_run:
+        if self._previous is None or Installation.from_lease(self._previous).is_run:
             return 0
         renewed = times.parse_rfc3339((self._previous.get("spec") or {}).get("renewTime") or "")
         age = (datetime.now(UTC) - renewed).total_seconds() if renewed else 0
@@ -96,7 +96,7 @@ class SoleLeader(Leader):
     def _why_waiting(self) -> str:
         if self._previous is None or self._is_failing:
             return f"waiting for {self._lease_description}"
-        if Installation.of(self._previous).is_run:
+        if Installation.from_lease(self._previous).is_run:
             return (
                 f"waiting for {self._lease_description}, which is held by another `c5c3-orders run`: {self._holder}."
                 f" If that process has crashed, the Lease expires within {self._holders_duration:g} s"
@@ -121,7 +121,7 @@ class SoleLeader(Leader):
         if self.leading:
             # Do not take the Lease back, because another process has reconciled the orders in the meantime.
             return False
-        if not Installation.of(lease).is_run and not self._take_over:
+        if not Installation.from_lease(lease).is_run and not self._take_over:
             raise CannotStart(beside_external_message(lease))
         return self._is_free() or pod.have_same_uid(self._holder, self._identity)
 
@@ -146,7 +146,7 @@ def seconds_asleep() -> float:
 
 def beside_external_message(lease: Object) -> str:
     """Returns why `run` does not start beside this Lease's installation, which has an external Temporal."""
-    address = Installation.of(lease).temporal_address
+    address = Installation.from_lease(lease).temporal_address
     temporal = f"the Temporal server at {address}" if address else "an external Temporal"
     return (
         f"the Lease {lease['metadata']['namespace']}/{NAME} belongs to an installation with {temporal}, whose workers"

@@ -36,9 +36,9 @@ def new_identity(uid: str) -> str:
     return f"run@{socket.gethostname()}#{of_pod}{uuid.uuid4().hex[:8]}"
 
 
-def have_same_uid(one: str, other: str) -> bool:
+def have_same_uid(first: str, second: str) -> bool:
     """True if both identities contain the same pod UID. At most one of their processes is then still running."""
-    return bool(_uid_in(one)) and _uid_in(one) == _uid_in(other)
+    return bool(_uid_in(first)) and _uid_in(first) == _uid_in(second)
 
 
 def _uid_in(identity: str) -> str:

@@ -127,7 +127,7 @@ class _StandaloneProcess:
 
         self._report_step("starting Temporal")
         await self._server.start(self._options, settings.temporal_namespace)
-        self._start_part(self._server.ended())
+        self._start_part(self._server.wait_for_exit())
         settings = settings.model_copy(update={"temporal_address": self._server.address})
         self._settings = settings
         client = await temporal.connect(settings, identity=self._identity, runtime=self._telemetry.runtime, wait=False)
@@ -203,10 +203,11 @@ class _StandaloneProcess:
         The coroutine returns why it has ended, as text for the log.
         """
 
-        async def followed(ended: Awaitable[str]) -> None:
+        async def followed(exit_reason: Awaitable[str]) -> None:
             try:
                 _log.critical(
-                    "%s; shutting down. Orders are not reconciled until `c5c3-orders run` is restarted", await ended
+                    "%s; shutting down. Orders are not reconciled until `c5c3-orders run` is restarted",
+                    await exit_reason,
                 )
             except Exception as error:
                 _log_failure(error)

@@ -69,19 +69,19 @@ def find_program() -> str:
     return program
 
 
-def choose_port(given: int | None, usual: int, option: str) -> int:
-    """Returns a port to listen on: `given`, or else `usual` if it is free, or else any free port.
+def choose_port(requested_port: int | None, default_port: int, option: str) -> int:
+    """Returns a port to listen on: `requested_port`, or else `default_port` if it is free, or else any free port.
 
-    Raises CannotStart if `given` cannot be used. `option` is the option to name in that error.
+    Raises CannotStart if `requested_port` cannot be used. `option` is the option to name in that error.
     """
     try:
-        return _try_port(usual if given is None else given)
+        return _try_port(default_port if requested_port is None else requested_port)
     except OSError as error:
-        if given is not None:
+        if requested_port is not None:
             cause = os.strerror(error.errno or 0)
-            raise CannotStart(f"cannot listen on {HOST}:{given} ({cause}): change {option}") from None
+            raise CannotStart(f"cannot listen on {HOST}:{requested_port} ({cause}): change {option}") from None
     port = _try_port(0)
-    _log.warning("%s:%d is already in use, so port %d is used instead", HOST, usual, port)
+    _log.warning("%s:%d is already in use, so port %d is used instead", HOST, default_port, port)
     return port
 
 
@@ -131,7 +131,7 @@ class TemporalServer:
             output = " ".join(self._last_lines)[-300:] or "no output"
             raise CannotStart(f"{self._program} did not start a server ({output}). If it is an old version, {_GET_IT}")
 
-    async def ended(self) -> str:
+    async def wait_for_exit(self) -> str:
         """Waits for the server's end, and describes it."""
         await self._ended.wait()
         assert self._process is not None

@@ -63,9 +63,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add("--no-ui", dest="ui", action="store_false", help="Do not start the Temporal UI, which has no authentication.")
 
 
-def take_settings(given: argparse.Namespace) -> dict[str, Any]:
-    """Removes the options that stand for a setting from `given`, and returns their values by the settings' names."""
-    options = vars(given)
+def take_settings(arguments: argparse.Namespace) -> dict[str, Any]:
+    """Removes the options that stand for a setting from `arguments`, and returns their values by setting name."""
+    options = vars(arguments)
     values: dict[str, Any] = {}
     if served := options.pop("serve"):
         values["serve_planes"] = ",".join(served)

@@ -140,10 +140,10 @@ class WaitGoal(NamedTuple):
     status: str = "True"
 
 
-def _kinds_by_spelling(known: Sequence[Kind]) -> dict[str, str]:
+def _kinds_by_spelling(known_kinds: Sequence[Kind]) -> dict[str, str]:
     """Returns each kind's name by the spellings that kubectl accepts, such as `ksuser` and `keystoneusers.c5c3.io`."""
     spellings = {}
-    for kind in known:
+    for kind in known_kinds:
         short_names = [short for short, name in SHORT_NAMES.items() if name == kind.kind]
         for word in (kind.kind.lower(), kind.plural, *short_names):
             for suffix in ("", f".{kind.group}", f".{kind.version}.{kind.group}"):
@@ -151,9 +151,9 @@ def _kinds_by_spelling(known: Sequence[Kind]) -> dict[str, str]:
     return spellings
 
 
-def kind(known: Sequence[Kind], text: str) -> str:
+def kind(known_kinds: Sequence[Kind], text: str) -> str:
     """Returns the kind's name for any of its spellings: `KeystoneUser` for `ksuser`."""
-    spellings = _kinds_by_spelling(known)
+    spellings = _kinds_by_spelling(known_kinds)
     word = CONTROL_PLANE.plural if text.lower() in _PLANE_ALIASES else text.lower()
     if word in spellings:
         return spellings[word]
@@ -161,16 +161,16 @@ def kind(known: Sequence[Kind], text: str) -> str:
     containing = [spelling for spelling in spellings if len(word) > 2 and word in spelling]
     near = containing or difflib.get_close_matches(word, spellings)
     hint = f" Did you mean {spellings[near[0]]}?" if near else ""
-    names = ", ".join(other.kind for other in known)
+    names = ", ".join(other.kind for other in known_kinds)
     raise click.UsageError(f"{text!r} is not a kind of order.{hint} Valid kinds: {names}.")
 
 
-def parse_kinds(known: Sequence[Kind], text: str) -> frozenset[str]:
+def parse_kinds(known_kinds: Sequence[Kind], text: str) -> frozenset[str]:
     """Parses `KIND[,KIND]...`. The result is empty for all kinds."""
     names = [name for name in text.split(",") if name]
     if any(name.lower() in _EVERY_KIND for name in names):
         return frozenset()
-    return frozenset(kind(known, name) for name in names)
+    return frozenset(kind(known_kinds, name) for name in names)
 
 
 def is_whole_order(word: str) -> bool:
@@ -194,7 +194,7 @@ def each_order(args: Sequence[str]) -> list[Sequence[str]]:
 
 
 def order(
-    known: Sequence[Kind],
+    known_kinds: Sequence[Kind],
     args: Sequence[str],
     namespace_flag: str | None,
     cluster_flag: str | None,
@@ -212,14 +212,14 @@ def order(
     any_namespace      the order need not have a namespace, because `list` then searches all
     """
     if len(args) == 1:
-        parts = _kind_and_place(known, args[0], namespace_flag, context_namespace, default_kind)
+        parts = _kind_and_place(known_kinds, args[0], namespace_flag, context_namespace, default_kind)
     else:
         parts = list(args)
     place = _PLACE.fullmatch(parts[1]) if len(parts) == 2 else None
     if place is None:
         raise click.UsageError(f"{' '.join(args)!r} does not identify a single order. Use {FORMS}.")
 
-    kind_name = kind(known, parts[0])
+    kind_name = kind(known_kinds, parts[0])
     its_namespace = argument_or_flag("namespace", place["namespace"], namespace_flag) or context_namespace()
     if not its_namespace and not any_namespace:
         raise click.UsageError(f"No namespace specified for {kind_name} {place['name']!r}. Add -n NAMESPACE.")
@@ -231,7 +231,7 @@ def order(
 
 
 def _kind_and_place(
-    known: Sequence[Kind],
+    known_kinds: Sequence[Kind],
     word: str,
     namespace_flag: str | None,
     context_namespace: Callable[[], str],
@@ -247,7 +247,7 @@ def _kind_and_place(
         return parts
 
     first = parts[0].lower()
-    is_kind = first in _kinds_by_spelling(known)
+    is_kind = first in _kinds_by_spelling(known_kinds)
     if first in _PLANE_ALIASES and not default_kind:
         # Read `plane` as a kind, except in `rotate plane/owner`. ControlPlanes cannot be rotated, so there it is a
         # namespace.
@@ -271,7 +271,7 @@ def _kind_and_place(
 
     # The argument is incomplete. If it seems to start with a kind, let `order` report the exact problem: a misspelled
     # kind, a missing name or a missing namespace.
-    if is_kind or difflib.get_close_matches(first, _kinds_by_spelling(known)):
+    if is_kind or difflib.get_close_matches(first, _kinds_by_spelling(known_kinds)):
         return parts
     raise click.UsageError(f"No kind specified in {word!r}. Use {FORMS}.")
 

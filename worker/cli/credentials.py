@@ -70,7 +70,7 @@ async def read_delivered_secret(clients: CliClients, ref: OrderRef) -> dict[str,
 
 
 def _delivers_secret(kind: OrderKind, ref: OrderRef, name: str) -> bool:
-    return any(marked == name for _, marked in kind.marks(ref, "").also)
+    return any(marked == name for _, marked in kind.marks(ref, "").unprefixed_children)
 
 
 def _is_delivered_by_order(kind: OrderKind, ref: OrderRef, uid: str, secret: Object) -> bool:
@@ -81,7 +81,7 @@ def _is_delivered_by_order(kind: OrderKind, ref: OrderRef, uid: str, secret: Obj
     meta = Meta.model_validate(secret["metadata"])
     marks = kind.marks(ref, uid)
     # If External Secrets writes the Secret, its owner is the order's ExternalSecret and not the order itself.
-    if (EXTERNAL_SECRET, meta.name) in marks.also:
+    if (EXTERNAL_SECRET, meta.name) in marks.unprefixed_children:
         owners = [(owner.get("kind"), owner.get("name")) for owner in meta.owner_references]
         return (EXTERNAL_SECRET.kind, meta.name) in owners
-    return marks.delivered(meta)
+    return marks.owns_delivered_secret(meta)

@@ -51,18 +51,18 @@ def list_arguments(ctx: Context, *, in_context: bool) -> None:
     namespace = ctx.params["namespace"]
     cluster = None if ctx.params["cluster"] == "all" else ctx.params["cluster"]
     selection = _selection(ctx, "all", in_context=in_context)
-    known = verbs.kinds(ctx)
+    known_kinds = verbs.kinds(ctx)
     if files and (args or kind):
         raise click.UsageError("--filename cannot be used with KIND or ORDER.")
     if files:
         orders = _orders_in_files(ctx, files, recursive, namespace, cluster)
     elif arguments.names_orders(args):
         orders = [
-            arguments.order(known, of_order, namespace, cluster, lambda: selection.namespace, any_namespace=True)
+            arguments.order(known_kinds, of_order, namespace, cluster, lambda: selection.namespace, any_namespace=True)
             for of_order in arguments.each_order(args)
         ]
     else:
-        kinds = arguments.parse_kinds(known, arguments.argument_or_flag("kind", "".join(args), kind))
+        kinds = arguments.parse_kinds(known_kinds, arguments.argument_or_flag("kind", "".join(args), kind))
         ctx.params["selection"] = selection._replace(kinds=kinds)
         return
     places = {(order.namespace, order.cluster) for order in orders}

@@ -161,17 +161,17 @@ def context_namespace(ctx: Context) -> str:
     return kubeconfig.namespace(ctx.params["kubeconfig"], ctx.params["context"])
 
 
-def complete_kind(ctx: Context, _: Parameter, typed: str) -> list[str]:
+def complete_kind(ctx: Context, _: Parameter, incomplete: str) -> list[str]:
     """Completes a kind in one spelling only, so that the shell does not offer each kind three times."""
     names = [kind.kind for kind in kinds(ctx)]
     short_names = [short for short, name in arguments.SHORT_NAMES.items() if name in names]
     for spellings in ([name.lower() for name in names], names, short_names):
-        if matches := [spelling for spelling in spellings if spelling.startswith(typed)]:
+        if matches := [spelling for spelling in spellings if spelling.startswith(incomplete)]:
             return matches
     return []
 
 
-def complete_order(ctx: Context, param: Parameter, typed: str) -> list[str]:
+def complete_order(ctx: Context, param: Parameter, incomplete: str) -> list[str]:
     """Completes the kind, and after it the names of the orders that the cluster has."""
     earlier = ctx.params.get("args") or ()
     if earlier and arguments.is_whole_order(earlier[0]):
@@ -181,18 +181,18 @@ def complete_order(ctx: Context, param: Parameter, typed: str) -> list[str]:
     # If the kind is a separate argument, as in `ksuser ow<Tab>`, complete only the name.
     if earlier:
         candidates = _order_names(ctx, earlier[0])
-    elif "/" in typed:
+    elif "/" in incomplete:
         # The kind is part of this argument, as in `ksuser/ow<Tab>`, so the candidates must include it.
-        kind = typed.partition("/")[0]
+        kind = incomplete.partition("/")[0]
         candidates = [f"{kind}/{name}" for name in _order_names(ctx, kind)]
     else:
-        return complete_kind(ctx, param, typed)
-    return [candidate for candidate in candidates if candidate.startswith(typed)]
+        return complete_kind(ctx, param, incomplete)
+    return [candidate for candidate in candidates if candidate.startswith(incomplete)]
 
 
-def complete_file(_: Context, __: Parameter, typed: str) -> list[CompletionItem]:
+def complete_file(_: Context, __: Parameter, incomplete: str) -> list[CompletionItem]:
     """Lets the shell complete a path."""
-    return [CompletionItem(typed, type="file")]
+    return [CompletionItem(incomplete, type="file")]
 
 
 def _order_names(ctx: Context, kind: str) -> list[str]:

@@ -92,14 +92,14 @@ def _read_pem(setting: str, file: Path) -> bytes:
         raise BadCredentials(f"{setting} {file} {error}: use an unencrypted PEM file") from None
 
 
-def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -> str | None:
+def describe_rejection(failure: RPCError | RuntimeError, settings: ConnectionSettings) -> str | None:
     """Explains a permanent connection failure with its remedy. Returns None if a retry may succeed.
 
     The text is matched because the SDK reports connection failures as plain RuntimeErrors.
     """
     where = f"Temporal at {settings.temporal_address}"
-    error = str(failed)
-    refused = isinstance(failed, RPCError) and failed.status in _REFUSED
+    error = str(failure)
+    refused = isinstance(failure, RPCError) and failure.status in _REFUSED
     if refused or "code: Unauthenticated" in error or "code: PermissionDenied" in error:
         return (
             f"{where} denies access to namespace {settings.temporal_namespace!r}: check C5C3_TEMPORAL_NAMESPACE,"
@@ -126,9 +126,9 @@ def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -
     return None
 
 
-def tls_hint(failed: RPCError | RuntimeError, credentials: TemporalCredentials) -> str:
+def tls_hint(failure: RPCError | RuntimeError, credentials: TemporalCredentials) -> str:
     """Returns a hint on TLS if Temporal has dropped the connection without a reason, and "" for any other failure."""
-    if "after connection" not in str(failed):
+    if "after connection" not in str(failure):
         return ""
     if not credentials.tls:
         return " (if it uses TLS, set C5C3_TEMPORAL_TLS=true)"

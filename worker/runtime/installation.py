@@ -57,7 +57,7 @@ class Installation:
         return frozenset(filter(None, self.served_planes.split(",")))
 
     @classmethod
-    def of(cls, lease: Object) -> Installation:
+    def from_lease(cls, lease: Object) -> Installation:
         annotations = lease["metadata"].get("annotations") or {}
         if annotations.get(_TERM) != _leadership_term(lease):
             return cls()
@@ -85,7 +85,7 @@ async def read(cluster: Cluster, namespace: str) -> Installation | None:
     Returns None if that Lease does not exist.
     """
     lease = await cluster.get(LEASE, namespace, WATCHER_LEASE)
-    return Installation.of(lease) if lease else None
+    return Installation.from_lease(lease) if lease else None
 
 
 def _annotation_key(field: str) -> str:

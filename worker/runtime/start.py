@@ -53,10 +53,10 @@ def parser_for(prog: str, purpose: str, epilog: str) -> argparse.ArgumentParser:
 
 
 def parse_arguments(parser: argparse.ArgumentParser, argv: Sequence[str] | None) -> argparse.Namespace:
-    given, unknown = parser.parse_known_args(argv)
+    arguments, unknown = parser.parse_known_args(argv)
     if unknown:
         parser.error(f"unknown argument {unknown[0].partition('=')[0]}: settings are environment variables, see --help")
-    return given
+    return arguments
 
 
 def load_settings_or_exit(settings: type[S], parser: argparse.ArgumentParser, **given: Any) -> S:

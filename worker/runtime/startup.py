@@ -43,15 +43,15 @@ def startup_patience() -> float:
 
 
 async def retry_transient_errors(
-    request: Callable[[], Awaitable[T]], *, patience: float = math.inf, pause: float = 0.5, longest_pause: float = 10.0
+    request: Callable[[], Awaitable[T]], *, timeout: float = math.inf, pause: float = 0.5, longest_pause: float = 10.0
 ) -> T:
     """Repeats a request to the management cluster while it fails with a transient error, and returns its result.
 
-    Any other `ClusterError` is raised at once, and a transient one after `patience` seconds. The pause between two
+    Any other `ClusterError` is raised at once, and a transient one after `timeout` seconds. The pause between two
     attempts doubles up to `longest_pause`.
     """
     loop = asyncio.get_running_loop()
-    end = loop.time() + patience
+    end = loop.time() + timeout
     while True:
         try:
             return await request()

@@ -108,7 +108,7 @@ async def connect(
         except BadCredentials as error:
             raise TemporalUnusable(str(error)) from None
         except (RuntimeError, RPCError) as error:
-            if why := credentials.why_refused(error, settings):
+            if why := credentials.describe_rejection(error, settings):
                 raise TemporalUnusable(why) from None
             if not wait:
                 raise TemporalUnusable(

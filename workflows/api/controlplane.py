@@ -277,10 +277,12 @@ ACCEPT = "c5c3.io/accept-keystone"
 
 
 def with_namespace_lists(
-    plane: ControlPlane, entries: Iterable[NamespaceAssignment], allowed: Iterable[str]
+    plane: ControlPlane, entries: Iterable[NamespaceAssignment], allowed_namespaces: Iterable[str]
 ) -> ControlPlane:
     """Returns the plane with only these `namespaceAssignments` and `allowedNamespaces`."""
-    registrations = plane.spec.korc.service_registrations.model_copy(update={"allowed_namespaces": tuple(allowed)})
+    registrations = plane.spec.korc.service_registrations.model_copy(
+        update={"allowed_namespaces": tuple(allowed_namespaces)}
+    )
     korc = plane.spec.korc.model_copy(update={"service_registrations": registrations})
     spec = plane.spec.model_copy(update={"korc": korc, "namespace_assignments": tuple(entries)})
     return plane.model_copy(update={"spec": spec})

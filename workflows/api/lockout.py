@@ -142,7 +142,7 @@ class Lockout(Model):
     projects: frozenset[str] = frozenset()
 
     @classmethod
-    def of(cls, lease: Mapping[str, Any]) -> Self | None:
+    def from_lease(cls, lease: Mapping[str, Any]) -> Self | None:
         """Parses a lockout's Lease. None if its request is invalid, or implies a different Lease name or namespace."""
         meta = lease["metadata"]
         annotations = meta.get("annotations") or {}
@@ -180,12 +180,12 @@ class Lockout(Model):
         return LockoutPhase.GIVING_BACK if self.undo else LockoutPhase.TAKING
 
     @property
-    def closed(self) -> bool:
+    def is_closed(self) -> bool:
         """True while the namespace's orders are refused."""
         return self.phase not in (LockoutPhase.RESTORING, LockoutPhase.RESTORED)
 
     @property
-    def settled(self) -> bool:
+    def is_settled(self) -> bool:
         """True once the worker has finished taking the access, or giving it back."""
         return self.phase in (LockoutPhase.TAKEN, LockoutPhase.RESTORED)
 
@@ -218,7 +218,7 @@ class Lockout(Model):
     def revokes(self, plane_namespace: str, namespace: str, cluster: str) -> bool:
         """True if the access of an order in this place is revoked. A frozen order's status does not report that."""
         place = (self.plane_namespace, self.namespace, self.cluster)
-        return self.closed and place == (plane_namespace, namespace, cluster)
+        return self.is_closed and place == (plane_namespace, namespace, cluster)
 
     def lease(self) -> dict[str, Any]:
         """Returns the Lease with this request. As a merge patch, it replaces the request of an existing Lease."""
@@ -247,10 +247,10 @@ def truncate_report_message(message: str) -> str:
     return message.encode()[:_LONGEST_MESSAGE].decode(errors="ignore")
 
 
-def _parse_report(text: str, requested: datetime) -> LockoutReport | None:
+def _parse_report(text: str, requested_at: datetime) -> LockoutReport | None:
     """Parses a report. Returns None if it is invalid, or answers an earlier request."""
     try:
         report = LockoutReport.model_validate_json(text)
     except ValidationError:
         return None
-    return report if report.requested == requested else None
+    return report if report.requested == requested_at else None

@@ -43,7 +43,7 @@ class OpenBaoAddress(Model):
     auth_namespace: str | None = None
 
     @classmethod
-    def of(cls, vault: VaultProvider) -> OpenBaoAddress:
+    def from_provider(cls, vault: VaultProvider) -> OpenBaoAddress:
         configured = {"server": vault.server, "mount": vault.auth.kubernetes.mount_path, "namespace": vault.namespace}
         return cls(**{key: value for key, value in configured.items() if value}, auth_namespace=vault.auth.namespace)
 

@@ -26,20 +26,21 @@ ROTATE_NOW = "c5c3.io/rotate-now"
 class LiveCredential:
     """An order's credential, as its status shows it.
 
-    generation  rises with each rotation; 0 before the first credential
-    id          distinguishes two credentials of one generation, for kinds whose generations can start at 1 again
-    revoked     the credentials up to this generation are known to have ended
-    waits       a rotation cannot begin before a running grace period ends
-    caveat      a sentence on the access that remains after a credential is revoked
-    in_doubt    a server has not confirmed the revocation, and `caveat` names it
+    generation              rises with each rotation; 0 before the first credential
+    id                      distinguishes two credentials of one generation, for kinds whose generations can start at 1
+                            again
+    revoked_generation      the credentials up to this generation are known to have ended
+    waits_for_grace_period  a rotation cannot begin before a running grace period ends
+    caveat                  a sentence on the access that remains after a credential is revoked
+    revocation_unconfirmed  a server has not confirmed the revocation, and `caveat` names it
     """
 
     generation: int
     id: str = ""
-    revoked: int = 0
-    waits: bool = False
+    revoked_generation: int = 0
+    waits_for_grace_period: bool = False
     caveat: str = ""
-    in_doubt: bool = False
+    revocation_unconfirmed: bool = False
 
     def name(self, uid: str) -> str:
         """Returns the value of `ROTATE` or `ROTATE_NOW` that names this credential, such as `<uid>/3`."""

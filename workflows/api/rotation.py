@@ -103,8 +103,8 @@ class CredentialStatus(Model):
     def live(self) -> LiveCredential:
         return LiveCredential(
             generation=self.generation or 0,
-            revoked=self.revoked_generation or 0,
-            waits=bool(self.previous_generation),
+            revoked_generation=self.revoked_generation or 0,
+            waits_for_grace_period=bool(self.previous_generation),
             caveat=_REMAINING_ACCESS,
         )
 

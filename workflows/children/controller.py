@@ -28,31 +28,31 @@ Keeps = Callable[[str], bool]
 class RemovalScope:
     """Describes one removal of children. The methods of `ControllerPolicy` receive it to decide on each child.
 
-    leaving  the children to remove
-    plane    None if it is gone
-    keeps    identifies the children that stay
-    since    when the order was deleted; None if only undeclared children are removed
+    children     the children to remove
+    plane        None if it is gone
+    should_keep  identifies the children that stay
+    deleted_at   when the order was deleted; None if only undeclared children are removed
     """
 
-    leaving: tuple[Child, ...]
+    children: tuple[Child, ...]
     marks: OwnershipMarks
     plane: ControlPlane | None
-    seen: Observed
-    keeps: Keeps
-    since: datetime | None = None
+    observed: Observed
+    should_keep: Keeps
+    deleted_at: datetime | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
 class PendingRemovalWork:
     """Describes work that a removal has to finish besides deleting children.
 
-    left   describes the work
-    needs  the names of the children that stay until it is done
+    remaining        describes the work
+    needed_children  the names of the children that stay until it is done
     """
 
     writes: tuple[Write, ...] = ()
-    left: tuple[str, ...] = ()
-    needs: frozenset[str] = frozenset()
+    remaining: tuple[str, ...] = ()
+    needed_children: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)
@@ -66,11 +66,11 @@ class ControllerPolicy:
     name: str = "its controller"
     outlasts_plane: bool = False
 
-    def pending(self, sweep: RemovalScope) -> PendingRemovalWork:
+    def pending(self, scope: RemovalScope) -> PendingRemovalWork:
         """Returns the work that the removal has to finish besides deleting the leaving children."""
         return PendingRemovalWork()
 
-    def may_delete(self, child: Child, sweep: RemovalScope) -> ChildState:
+    def may_delete(self, child: Child, scope: RemovalScope) -> ChildState:
         """Returns READY if deleting the child would remove the order's own external resource and nothing else."""
         return ChildState(phase=Phase.READY)
 
@@ -78,7 +78,7 @@ class ControllerPolicy:
         """Returns the names of other children that must be kept until `may_delete` allows deleting this child."""
         return set()
 
-    def while_deleting(self, child: Child, sweep: RemovalScope) -> tuple[Write, ...]:
+    def while_deleting(self, child: Child, scope: RemovalScope) -> tuple[Write, ...]:
         """Returns the writes that help the controller finish the deletion of this child."""
         return ()
 
@@ -94,12 +94,12 @@ class ControllerPolicy:
         """Returns when the controller has failed on this child, or None if it is not failing."""
         return None
 
-    def wake(self, child: Child, seen: Observed, *, removing: bool) -> tuple[Write, ...]:
+    def wake(self, child: Child, observed: Observed, *, is_teardown: bool) -> tuple[Write, ...]:
         """Returns the write that makes a failing controller try again, if one is due.
 
-        removing  the order is being deleted
+        is_teardown  the order is being deleted
         """
-        return wake_if_due(child, seen, self.failed_at(child))
+        return wake_if_due(child, observed, self.failed_at(child))
 
     def is_retried(self, child: Child, now: datetime) -> bool:
         """True if the order keeps waking the controller for this child, and so needs a reconciliation every minute."""

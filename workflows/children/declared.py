@@ -29,7 +29,7 @@ class ChildDeclaration:
     """
 
     resource: Kind
-    beside: ChildLocation = ChildLocation.PLANE
+    location: ChildLocation = ChildLocation.PLANE
     _: KW_ONLY
     controller: ControllerPolicy = PLAIN
     name: Callable[[OrderRef], str] | None = None

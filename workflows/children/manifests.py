@@ -30,7 +30,7 @@ def default_ownership_marks(segment: str, order: OrderRef, _uid: str = "") -> Ow
     return OwnershipMarks(labels=ownership_labels(order), prefix=child_prefix(order, segment))
 
 
-class Manifests(NamedTuple):
+class ChildManifests(NamedTuple):
     """Builds and finds the children of one order. Each is named by the order's prefix and a suffix.
 
     owners  the owner references that every child gets
@@ -54,20 +54,20 @@ class Manifests(NamedTuple):
         }
         return {"kind": kind, "metadata": {field: value for field, value in meta.items() if value}}
 
-    def own(self, kind: Kind, suffix: str, seen: Observed) -> Child | None:
+    def find_owned(self, kind: Kind, suffix: str, observed: Observed) -> Child | None:
         """Returns the live child with this suffix. None if it is missing, or if a foreign object has its name."""
-        live = seen.children.get(ObjectKey(kind, self.plane.namespace, self.name(suffix)))
-        if live is None or not self.marks.own(live.metadata):
+        live = observed.children.get(ObjectKey(kind, self.plane.namespace, self.name(suffix)))
+        if live is None or not self.marks.owns(live.metadata):
             return None
         return live
 
-    def generations(self, kind: Kind, stem: str, seen: Observed) -> dict[int, Child]:
+    def generations(self, kind: Kind, stem: str, observed: Observed) -> dict[int, Child]:
         """Returns the order's numbered children by their number, such as `{2: <…-user-v2>}` for the stem `user-v`."""
         by_number = {}
-        for child in seen.of_kind(kind):
+        for child in observed.of_kind(kind):
             meta = child.metadata
             number = parse_generation(meta.name.removeprefix(self.name(stem)))
-            if number and meta.namespace == self.plane.namespace and self.marks.own(meta):
+            if number and meta.namespace == self.plane.namespace and self.marks.owns(meta):
                 by_number[number] = child
         return by_number
 
@@ -87,13 +87,13 @@ def read_revoked_generation(child: Child | None) -> int:
     return parse_generation(child.metadata.annotations.get(REVOKED, "")) if child else 0
 
 
-def revoke_all_generations(recorder: Child | None, generations: Collection[int]) -> tuple[Write, ...]:
+def revoke_all_generations(annotated_child: Child | None, generations: Collection[int]) -> tuple[Write, ...]:
     """Returns the patch that revokes these generations and requests the next, as `rotate --now` does.
 
-    recorder  the child whose annotations record such requests
+    annotated_child  the child whose annotations record such requests
     """
     newest = max(generations, default=0)
-    if recorder is None or newest <= read_revoked_generation(recorder):
+    if annotated_child is None or newest <= read_revoked_generation(annotated_child):
         return ()
-    annotations = {REVOKED: str(newest), REQUESTED: str(max(newest + 1, read_requested_generation(recorder)))}
-    return (patch(reference_to(recorder), {"metadata": {"annotations": annotations}}),)
+    annotations = {REVOKED: str(newest), REQUESTED: str(max(newest + 1, read_requested_generation(annotated_child)))}
+    return (patch(reference_to(annotated_child), {"metadata": {"annotations": annotations}}),)

@@ -31,30 +31,30 @@ def nothing_to_do() -> LockoutProgress:
     return LockoutProgress()
 
 
-def access_done(what: str, remark: str = "", writes: Sequence[Write] = ()) -> LockoutProgress:
-    """Reports that the access named by `what`, such as "database users", is revoked."""
-    return LockoutProgress((AccessEntry(order="", what=what, done=True, message=remark),), tuple(writes))
+def access_done(title: str, remark: str = "", writes: Sequence[Write] = ()) -> LockoutProgress:
+    """Reports that the access named by `title`, such as "database users", is revoked."""
+    return LockoutProgress((AccessEntry(order="", what=title, done=True, message=remark),), tuple(writes))
 
 
-def access_pending(what: str, message: str, writes: Sequence[Write] = ()) -> LockoutProgress:
+def access_pending(title: str, message: str, writes: Sequence[Write] = ()) -> LockoutProgress:
     """Reports that the access is not revoked yet, and what it waits for."""
     # The message may end with a controller's error text, so make sure that it has exactly one final period.
     sentence = f"{message.rstrip('.')}."
-    return LockoutProgress((AccessEntry(order="", what=what, message=sentence),), tuple(writes))
+    return LockoutProgress((AccessEntry(order="", what=title, message=sentence),), tuple(writes))
 
 
-def access_unchangeable(what: str, message: str, writes: Sequence[Write] = ()) -> LockoutProgress:
+def access_unchangeable(title: str, message: str, writes: Sequence[Write] = ()) -> LockoutProgress:
     """Reports an access that c5c3-orders cannot revoke. The lockout names it, and does not wait for it."""
-    return LockoutProgress((AccessEntry(order="", what=what, final=True, message=message),), tuple(writes))
+    return LockoutProgress((AccessEntry(order="", what=title, final=True, message=message),), tuple(writes))
 
 
-def progress_from_removal(what: str, removing: RemovalDecision, remark: str = "") -> LockoutProgress:
+def progress_from_removal(title: str, removal: RemovalDecision, remark: str = "") -> LockoutProgress:
     """Reports the access as revoked if the removal of its children is complete, and otherwise as pending."""
-    if removing.held:
-        return access_pending(what, removing.held[0].message)
-    if removing.left:
-        return access_pending(what, f"Waiting for {removing.left[0]}", removing.writes)
-    return access_done(what, remark, removing.writes)
+    if removal.blockers:
+        return access_pending(title, removal.blockers[0].message)
+    if removal.remaining:
+        return access_pending(title, f"Waiting for {removal.remaining[0]}", removal.writes)
+    return access_done(title, remark, removal.writes)
 
 
 def merge_progress(parts: Sequence[LockoutProgress]) -> LockoutProgress:

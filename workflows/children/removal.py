@@ -28,53 +28,56 @@ SWEPT_WITH = "c5c3.io/swept-with"
 class RemovalDecision:
     """The progress of a removal, and its next writes.
 
-    left    describes what the removal still waits for. The removal is complete when this is empty
-    linger  a controller may finish within seconds, so a step that has just written waits for it
-    held    verdicts that keep the later stages from starting
-    blocks  False if the later stages may start although something is left. The order still waits for all of it
+    remaining            describes what the removal still waits for. The removal is complete when this is empty
+    linger               a controller may finish within seconds, so a step that has just written waits for it
+    blockers             verdicts that keep the later stages from starting
+    blocks_later_stages  False if the later stages may start although something is left. The order still waits for all
+                         of it
     """
 
     writes: tuple[Write, ...] = ()
-    left: tuple[str, ...] = ()
+    remaining: tuple[str, ...] = ()
     linger: bool = False
-    held: tuple[Verdict, ...] = ()
-    blocks: bool = True
+    blockers: tuple[Verdict, ...] = ()
+    blocks_later_stages: bool = True
 
 
 def decide_removal(
-    declared: Sequence[ChildDeclaration],
+    declarations: Sequence[ChildDeclaration],
     marks: OwnershipMarks,
     plane: ControlPlane | None,
-    seen: Observed,
-    keeps: Keeps = lambda _name: False,
+    observed: Observed,
+    should_keep: Keeps = lambda _name: False,
     since: datetime | None = None,
 ) -> RemovalDecision:
     """Decides which of the order's children can be deleted now.
 
-    `declared` lists the kinds to remove, dependents first. `RemovalScope` describes the other arguments.
+    `declarations` lists the kinds to remove, dependents first. `RemovalScope` describes the other arguments.
     """
     controllers: dict[Kind, ControllerPolicy] = {}
-    for children in declared:
-        controllers.setdefault(children.resource, children.controller)
-    leaving = _children_to_remove(controllers, marks, seen, keeps)
-    sweep = RemovalScope(leaving=leaving, marks=marks, plane=plane, seen=seen, keeps=keeps, since=since)
+    for declaration in declarations:
+        controllers.setdefault(declaration.resource, declaration.controller)
+    leaving = _children_to_remove(controllers, marks, observed, should_keep)
+    scope = RemovalScope(
+        children=leaving, marks=marks, plane=plane, observed=observed, should_keep=should_keep, deleted_at=since
+    )
     writes: list[Write] = []
     left: list[str] = []
     needed: set[str] = set()
     for controller in dict.fromkeys(controllers.values()):
-        pending = controller.pending(sweep)
+        pending = controller.pending(scope)
         writes += pending.writes
-        left += pending.left
-        needed |= pending.needs
+        left += pending.remaining
+        needed |= pending.needed_children
     for child in leaving:
         controller = _controller_of(child, controllers)
         body = reference_to(child)
         if child.deleting:
-            writes += controller.while_deleting(child, sweep)
+            writes += controller.while_deleting(child, scope)
         elif child.metadata.name in needed:
             # Keep this child, because another deletion still needs it. `left` already reports that deletion.
             continue
-        elif (state := controller.may_delete(child, sweep)).ready:
+        elif (state := controller.may_delete(child, scope)).ready:
             writes.append(_delete(child, marks))
         else:
             # Keep the children that this one depends on. They come later in the loop, because `leaving` lists
@@ -87,18 +90,18 @@ def decide_removal(
         left.append(f"{mention(body)} to be removed ({controller.describe(child)})")
     # Without the ControlPlane, most controllers have lost their credentials, so waiting for them is pointless.
     can_finish = plane is not None or any(_controller_of(child, controllers).outlasts_plane for child in leaving)
-    return RemovalDecision(writes=tuple(writes), left=tuple(left), linger=bool(left) and can_finish)
+    return RemovalDecision(writes=tuple(writes), remaining=tuple(left), linger=bool(left) and can_finish)
 
 
 def _children_to_remove(
-    kinds: Iterable[Kind], marks: OwnershipMarks, seen: Observed, keeps: Keeps
+    kinds: Iterable[Kind], marks: OwnershipMarks, observed: Observed, should_keep: Keeps
 ) -> tuple[Child, ...]:
     """Returns the children to remove, sorted by kind and name. That puts a child before its probes."""
     leaving = []
     for kind in kinds:
-        alike = [child for child in seen.children.values() if _is_removed_with_kind(child, kind)]
+        alike = [child for child in observed.children.values() if _is_removed_with_kind(child, kind)]
         for child in sorted(alike, key=lambda child: child.metadata.name):
-            if not marks.sweeps(child.kind, child.metadata) or keeps(child.metadata.name):
+            if not marks.may_sweep(child.kind, child.metadata) or should_keep(child.metadata.name):
                 continue
             # A tenant's finalizer on the delivered Secret must not block the order's deletion. The credential no longer
             # works.
@@ -121,7 +124,7 @@ def _controller_of(child: Child, controllers: Mapping[Kind, ControllerPolicy]) -
 
 
 def _is_delivered_secret(child: Child, marks: OwnershipMarks) -> bool:
-    return child.kind == SECRET and (SECRET, child.metadata.name) in marks.also
+    return child.kind == SECRET and (SECRET, child.metadata.name) in marks.unprefixed_children
 
 
 def _delete(child: Child, marks: OwnershipMarks) -> Write:

@@ -50,26 +50,28 @@ def waiting_for_write(child: Child, message: str, request: Write) -> ChildState:
     return ChildState(phase=Phase.WAITING, message=message, writes=(request,), child=child)
 
 
-def decide_against_manifest(wanted: Body, marks: OwnershipMarks, seen: Observed, *, prune: bool = False) -> ChildState:
+def decide_against_manifest(
+    desired: Body, marks: OwnershipMarks, observed: Observed, *, prune: bool = False
+) -> ChildState:
     """Checks that a child exists as declared. Its status is ignored.
 
     prune  also update a child whose spec still has a field that the manifest no longer has
     """
-    child = seen.of(wanted)
-    apply = (write(WriteOperation.APPLY, wanted),)
+    child = observed.get(desired)
+    apply = (write(WriteOperation.APPLY, desired),)
     if child is None:
-        return ChildState(phase=Phase.WAITING, message=f"{mention(wanted)} has not been created yet.", writes=apply)
+        return ChildState(phase=Phase.WAITING, message=f"{mention(desired)} has not been created yet.", writes=apply)
     if unwritable := foreign_or_deleting(child, marks):
         return unwritable
-    if not matches_manifest(child, wanted) or (prune and has_obsolete_keys(child.metadata, wanted["spec"], "spec")):
-        message = f"{mention(wanted)} has not been updated yet."
+    if not matches_manifest(child, desired) or (prune and has_obsolete_keys(child.metadata, desired["spec"], "spec")):
+        message = f"{mention(desired)} has not been updated yet."
         return ChildState(phase=Phase.WAITING, message=message, writes=apply, child=child)
     return ChildState(phase=Phase.READY, child=child)
 
 
 def check_foreign(child: Child | None, marks: OwnershipMarks) -> ChildState | None:
     """Returns the state of an object that has a child's name, but is not the order's. Otherwise returns None."""
-    if child is None or marks.own(child.metadata):
+    if child is None or marks.owns(child.metadata):
         return None
     meta = child.metadata
     message = describe_foreign_child(child.kind, meta.namespace, meta.name, is_import="import" in child.spec)
@@ -88,9 +90,9 @@ def foreign_or_deleting(child: Child, marks: OwnershipMarks) -> ChildState | Non
     return None
 
 
-def matches_manifest(child: Child, wanted: Body) -> bool:
+def matches_manifest(child: Child, desired: Body) -> bool:
     """True if the live object has every declared value. A value that was removed from the manifest is not noticed."""
-    return not first_differing_field(child, wanted)
+    return not first_differing_field(child, desired)
 
 
 def has_data(secret: Child, content: Mapping[str, str]) -> bool:
@@ -98,20 +100,20 @@ def has_data(secret: Child, content: Mapping[str, str]) -> bool:
     return includes(secret.data, content) and not has_obsolete_keys(secret.metadata, content, "data")
 
 
-def first_differing_field(child: Child, wanted: Body) -> str:
+def first_differing_field(child: Child, desired: Body) -> str:
     """Returns the first field that differs from the manifest, such as `spec.resource.name`. Empty if none does."""
     meta = child.metadata
-    declared = dict(wanted["metadata"])
+    declared = dict(desired["metadata"])
     # Check only that our owner references are present, because an apply would not remove those of other owners.
     for owner in declared.pop("ownerReferences", None) or ():
         if not any(includes(live, owner) for live in meta.owner_references):
             return "metadata.ownerReferences"
-    data = wanted.get("data") or {}
+    data = desired.get("data") or {}
     if child.kind == SECRET:
         data = {name: fingerprint(b64decode(value)) for name, value in data.items()}
     live_meta = {"name": meta.name, "namespace": meta.namespace, "labels": meta.labels, "annotations": meta.annotations}
     live = {"metadata": live_meta, "spec": child.spec, "data": child.data}
-    return difference(live, {"metadata": declared, "spec": wanted.get("spec") or {}, "data": data})
+    return difference(live, {"metadata": declared, "spec": desired.get("spec") or {}, "data": data})
 
 
 def ready_detail(child: Child | None, controller: str = "") -> str:
@@ -135,7 +137,7 @@ def writes_of(states: Sequence[ChildState]) -> tuple[Write, ...]:
 
 def has_apply_write(state: ChildState) -> bool:
     """True if the child is about to be created or updated."""
-    return any(write.act is WriteOperation.APPLY for write in state.writes)
+    return any(write.operation is WriteOperation.APPLY for write in state.writes)
 
 
 def command_to_recreate(child: Child) -> str:

@@ -48,17 +48,17 @@ class RetryAttempts:
             return None
         return time
 
-    def is_due(self, child: Child, seen: Observed, failed_at: datetime | None = None) -> bool:
+    def is_due(self, child: Child, observed: Observed, failed_at: datetime | None = None) -> bool:
         """True if the next attempt is due: 30 to 60 seconds after the last one, or at once after a resync.
 
         failed_at  the time of an attempt that the controller has made by itself
         """
-        last = self.last(child, seen.now)
-        if seen.resync_at is not None and (last is None or last < seen.resync_at):
+        last = self.last(child, observed.now)
+        if observed.resync_at is not None and (last is None or last < observed.resync_at):
             # A manual resync was requested after the last attempt, so retry without waiting for the backoff.
             return True
         latest = max(filter(None, (last, failed_at)), default=None)
-        return latest is None or seen.now - latest > PAUSE * (1 + jitter_fraction(child.metadata.uid))
+        return latest is None or observed.now - latest > PAUSE * (1 + jitter_fraction(child.metadata.uid))
 
     def with_another(self, child: Child, now: datetime) -> dict[str, str]:
         """Returns the annotations that record one more attempt."""
@@ -86,14 +86,14 @@ WAKE_UPS = RetryAttempts("c5c3.io/woken-at", "c5c3.io/wake-ups")
 
 def wake(child: Child, now: datetime) -> Write:
     annotations = WAKE_UPS.with_another(child, now)
-    return patch(reference_to(child), {"metadata": {"annotations": annotations}}, act=WriteOperation.WAKE)
+    return patch(reference_to(child), {"metadata": {"annotations": annotations}}, operation=WriteOperation.WAKE)
 
 
-def wake_if_due(child: Child, seen: Observed, failed_at: datetime | None) -> tuple[Write, ...]:
+def wake_if_due(child: Child, observed: Observed, failed_at: datetime | None) -> tuple[Write, ...]:
     """Returns the patch that makes a failing controller try the child again, or nothing if that is not due yet.
 
     failed_at  when the controller has failed on the child; None if it is not failing
     """
-    if failed_at is None or not WAKE_UPS.is_due(child, seen, failed_at):
+    if failed_at is None or not WAKE_UPS.is_due(child, observed, failed_at):
         return ()
-    return (wake(child, seen.now),)
+    return (wake(child, observed.now),)

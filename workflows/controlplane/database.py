@@ -59,26 +59,26 @@ def server_missing(plane: ControlPlane, name: str) -> Verdict:
     return not_ready(_TYPE, reasons.DATABASE_NOT_FOUND, message)
 
 
-def store_missing(plane: ControlPlane, unwritten: str) -> Verdict:
-    """Reports that the secret store is missing. `unwritten` has the errors from writing the plane's own stores."""
+def store_missing(plane: ControlPlane, write_errors: str) -> Verdict:
+    """Reports that the secret store is missing. `write_errors` has the errors from writing the plane's own stores."""
     ref = plane.store_ref
     remedy = "Create it, or correct spec.secretStoreRef."
     if plane.has_default_store:
         command = f"c5c3-orders openbao setup-eso-tenant {plane.namespace} {STORE_OPTIONS}"
         remedy = f"Set {settings.OPENBAO_URL}, or run `{command}`."
-    message = f"{ref['kind']} {ref['name']}, which provides OpenBao's address, does not exist. {remedy} {unwritten}"
+    message = f"{ref['kind']} {ref['name']}, which provides OpenBao's address, does not exist. {remedy} {write_errors}"
     return not_ready(_TYPE, reasons.WAITING_FOR_STORE, message.strip())
 
 
-def decide_certificate(plane: ControlPlane, seen: Observed) -> Decision:
+def decide_certificate(plane: ControlPlane, observed: Observed) -> Decision:
     """Requests the client certificate for OpenBao. The verdict is True once it has been issued."""
-    if not database_engine.missing_client_keys(plane.namespace, seen):
+    if not database_engine.missing_client_keys(plane.namespace, observed):
         return Decision(verdict=onboarded_verdict(plane))
 
     body = database_engine.certificate(plane.namespace)
     message = f"Secret {plane.namespace}/{CLIENT} has not been issued yet; see {mention(body)} and its ClusterIssuer."
     waiting = Decision(verdict=not_ready(_TYPE, reasons.WAITING_FOR_CERTIFICATE, message), linger=True)
-    if seen.of(body) is None:
+    if observed.get(body) is None:
         return replace(waiting, writes=(write(WriteOperation.APPLY, body),))
     return waiting
 

@@ -35,75 +35,79 @@ INTERVAL = timedelta(minutes=5)
 _TYPE = reasons.ADMIN_CREDENTIAL_READY
 
 
-def decide_plane(probing: AdminProbeInput, seen: Observed) -> Decision:
+def decide_plane(probe_input: AdminProbeInput, observed: Observed) -> Decision:
     """Returns the condition `AdminCredentialReady` and the next writes."""
-    children = probing.children
-    fault = logins.check_korcs_secrets(children, probing.for_korc, seen) or _check_domain(probing, seen)
+    children = probe_input.children
+    fault = logins.check_korc_secrets(children, probe_input.korc_values, observed) or _check_domain(
+        probe_input, observed
+    )
     if fault:
-        return Decision(verdict=fault, writes=probe.remove_probes(children, seen))
+        return Decision(verdict=fault, writes=probe.remove_probes(children, observed))
 
     # Write an already verified credential to K-ORC's Secrets without waiting for a probe. Deletions need those Secrets,
     # so a Keystone outage must not block their repair.
-    writes = probing.korcs_writes(seen) if probing.is_recorded(seen) else ()
+    writes = probe_input.korc_secret_writes(observed) if probe_input.is_recorded(observed) else ()
     if writes:
         return decide_while_probing(
-            probing, seen, "Writing the Secrets that K-ORC uses to log in to Keystone.", *writes
+            probe_input, observed, "Writing the Secrets that K-ORC uses to log in to Keystone.", *writes
         )
 
-    keystone_id = probe.keystone_id(probing, seen)
+    keystone_id = probe.keystone_id(probe_input, observed)
     if not keystone_id:
-        return probe.decide_pending(probing, seen)
+        return probe.decide_pending(probe_input, observed)
 
-    is_another = _is_another_keystone(probing, keystone_id, seen)
-    is_accepted = probing.plane.metadata.annotations.get(ACCEPT) == keystone_id
+    is_another = _is_another_keystone(probe_input, keystone_id, observed)
+    is_accepted = probe_input.plane.metadata.annotations.get(ACCEPT) == keystone_id
     # Switching to a different Keystone requires manual approval, because the orders' resources are in the previous one.
-    if is_another and probing.has_children and not is_accepted:
-        message = _describe_another_keystone(probing, keystone_id, seen)
+    if is_another and probe_input.has_children and not is_accepted:
+        message = _describe_another_keystone(probe_input, keystone_id, observed)
         return probe.fail_until_next_probe(
-            probing, manifests.probe_by_name(children), seen, reasons.KEYSTONE_MISMATCH, message
+            probe_input, manifests.probe_by_name(children), observed, reasons.KEYSTONE_MISMATCH, message
         )
 
-    if is_another or not probing.is_recorded(seen):
-        writes = _delete_domain_import(probing, seen) if is_another else ()
-        recording = _record_verified_credential(probing, keystone_id, seen)
-        return decide_while_probing(probing, seen, "Recording the verified admin credential.", *writes, recording)
+    if is_another or not probe_input.is_recorded(observed):
+        writes = _delete_domain_import(probe_input, observed) if is_another else ()
+        recording = _record_verified_credential(probe_input, keystone_id, observed)
+        return decide_while_probing(
+            probe_input, observed, "Recording the verified admin credential.", *writes, recording
+        )
 
-    return _decide_domain(probing, seen)
+    return _decide_domain(probe_input, observed)
 
 
-def decide_cleanup(probing: AdminProbeInput, seen: Observed) -> RemovalDecision:
+def decide_cleanup(probe_input: AdminProbeInput, observed: Observed) -> RemovalDecision:
     """Deletes the probes after they have succeeded, and the Secrets from which earlier logins were probed."""
-    children = probing.children
-    writes = probe.remove_probes(children, seen)
+    children = probe_input.children
+    writes = probe.remove_probes(children, observed)
 
-    record = probing.record(seen)
-    if record is None or seen.now - record.recorded_at < PATIENCE:
+    record = probe_input.record(observed)
+    if record is None or observed.now - record.recorded_at < PATIENCE:
         # Keep the old Secrets for now, because a running activity may still read the previous CA certificate from one.
         return RemovalDecision(writes=writes)
 
     prefix = manifests.probe_secret(children, "")["metadata"]["name"]
-    in_use = {prefix + probing.digest, prefix + record.digest, *logins.secret_names(probing.plane)}
-    for secret in seen.of_kind(SECRET):
+    in_use = {prefix + probe_input.digest, prefix + record.digest, *logins.secret_names(probe_input.plane)}
+    for secret in observed.of_kind(SECRET):
         meta = secret.metadata
-        if meta.name.startswith(prefix) and meta.name not in in_use and children.marks.own(meta):
-            writes += discard(secret, seen)
+        if meta.name.startswith(prefix) and meta.name not in in_use and children.marks.owns(meta):
+            writes += discard(secret, observed)
     return RemovalDecision(writes=writes)
 
 
 # -- the Keystone -----------------------------------------------------------------------------------------------------
 
 
-def _is_another_keystone(probing: AdminProbeInput, keystone_id: str, seen: Observed) -> bool:
-    record = probing.record(seen)
+def _is_another_keystone(probe_input: AdminProbeInput, keystone_id: str, observed: Observed) -> bool:
+    record = probe_input.record(observed)
     if record is None:
         # No Keystone ID is recorded after an upgrade or a restore, so fall back to comparing the URL.
-        return probing.has_moved
+        return probe_input.has_moved
     return record.keystone_id != keystone_id
 
 
-def _describe_another_keystone(probing: AdminProbeInput, keystone_id: str, seen: Observed) -> str:
-    plane = probing.plane
-    record = probing.record(seen)
+def _describe_another_keystone(probe_input: AdminProbeInput, keystone_id: str, observed: Observed) -> str:
+    plane = probe_input.plane
+    record = probe_input.record(observed)
     if record is None:
         fact = (
             f"K-ORC previously used a URL other than {plane.auth_url}, and the ID of that Keystone has not been"
@@ -122,25 +126,25 @@ def _describe_another_keystone(probing: AdminProbeInput, keystone_id: str, seen:
     )
 
 
-def _record_verified_credential(probing: AdminProbeInput, keystone_id: str, seen: Observed) -> Write:
+def _record_verified_credential(probe_input: AdminProbeInput, keystone_id: str, observed: Observed) -> Write:
     """Returns the write that records the probed login, which makes it take effect."""
-    plane = probing.plane
+    plane = probe_input.plane
     authority = SecretKeyRef()
-    if CACERT in probing.for_probe:
-        secret = manifests.probe_secret(probing.children, probing.digest)
+    if CACERT in probe_input.probe_values:
+        secret = manifests.probe_secret(probe_input.children, probe_input.digest)
         authority = SecretKeyRef(name=secret["metadata"]["name"], key=CACERT)
     record = probed_login.ProbedLogin(
-        digest=probing.digest,
+        digest=probe_input.digest,
         keystone_id=keystone_id,
-        recorded_at=seen.now,
-        has_password=probing.has_password,
+        recorded_at=observed.now,
+        has_password=probe_input.has_password,
         region=plane.region,
         external=plane.spec.services.keystone.external.model_copy(update={"ca_bundle_secret_ref": authority}),
         admin_credential=plane.spec.korc.admin_credential,
     )
     return write(
         WriteOperation.APPLY,
-        manifests.verified_credential_lease(probing.children, record),
+        manifests.verified_credential_lease(probe_input.children, record),
         log="switched to the verified admin credential",
     )
 
@@ -148,63 +152,65 @@ def _record_verified_credential(probing: AdminProbeInput, keystone_id: str, seen
 # -- the domain -------------------------------------------------------------------------------------------------------
 
 
-def _check_domain(probing: AdminProbeInput, seen: Observed) -> Verdict | None:
+def _check_domain(probe_input: AdminProbeInput, observed: Observed) -> Verdict | None:
     """Refuses a change of `domainName`. The probe would miss it, because an application credential names no domain."""
-    plane = probing.plane
-    former = _domain_in_use(probing, seen)
+    plane = probe_input.plane
+    former = _domain_in_use(probe_input, observed)
     if not former or keystone_name_key(former) == keystone_name_key(plane.admin_domain):
         return None
     message = (
         f"The ControlPlane was set up with domain {former!r}, but spec.korc.adminCredential.domainName is now"
         f" {plane.admin_domain!r}. Revert that field. To switch domains instead, delete the ControlPlane's orders,"
-        f" and then delete {mention(manifests.domain(probing.children))}."
+        f" and then delete {mention(manifests.domain(probe_input.children))}."
     )
     return not_ready(_TYPE, reasons.DOMAIN_MISMATCH, message, REFRESH_SECONDS)
 
 
-def _domain_in_use(probing: AdminProbeInput, seen: Observed) -> str:
+def _domain_in_use(probe_input: AdminProbeInput, observed: Observed) -> str:
     """Returns the name of the admin domain that the plane has been using. Empty if the spec may still change it."""
-    domain = seen.of(manifests.domain(probing.children))
+    domain = observed.get(manifests.domain(probe_input.children))
     if domain is not None:
         if imported_name := domain.status.resource.get("name"):
             return str(imported_name)
         if korc.import_found_nothing(domain):
             # Keystone has no such domain. Allow the spec to change, because the recorded name may be a typo.
             return ""
-    record = probing.record(seen)
-    if record is None or not probing.has_children:
+    record = probe_input.record(observed)
+    if record is None or not probe_input.has_children:
         return ""
-    return probed_login.with_verified_credential(probing.plane, record).admin_domain
+    return probed_login.with_verified_credential(probe_input.plane, record).admin_domain
 
 
-def _delete_domain_import(probing: AdminProbeInput, seen: Observed) -> tuple[Write, ...]:
+def _delete_domain_import(probe_input: AdminProbeInput, observed: Observed) -> tuple[Write, ...]:
     """Deletes the import of the domain, which has the domain's id in the former Keystone."""
-    if probing.has_children:
+    if probe_input.has_children:
         # Keep the Domain import, because K-ORC would block its deletion while other objects refer to it.
         return ()
-    return (write(WriteOperation.DELETE, manifests.domain(probing.children)),)
+    return (write(WriteOperation.DELETE, manifests.domain(probe_input.children)),)
 
 
-def _decide_domain(probing: AdminProbeInput, seen: Observed) -> Decision:
+def _decide_domain(probe_input: AdminProbeInput, observed: Observed) -> Decision:
     """Imports the admin's domain, and returns the True condition once that import is Available."""
-    children = probing.children
+    children = probe_input.children
     body = manifests.domain(children)
-    domain = seen.of(body)
+    domain = observed.get(body)
     # Create or update only our own Domain import. One that lacks the ControlPlane's labels is used unchanged.
-    if domain is None or children.marks.own(domain.metadata):
-        state = decide_against_manifest(body, children.marks, seen)
+    if domain is None or children.marks.owns(domain.metadata):
+        state = decide_against_manifest(body, children.marks, observed)
         if domain is None or not state.ready:
             return _wait_for_korc(state.message, *state.writes)
     if korc.import_found_nothing(domain):
-        message = f"Keystone has no domain {probing.plane.admin_domain!r}; see spec.korc.adminCredential.domainName."
+        message = (
+            f"Keystone has no domain {probe_input.plane.admin_domain!r}; see spec.korc.adminCredential.domainName."
+        )
         return _wait_for_korc(message, linger=False)
-    if korc.is_deleted_in_keystone(domain) and children.marks.own(domain.metadata):
+    if korc.is_deleted_in_keystone(domain) and children.marks.owns(domain.metadata):
         # Make K-ORC retry, because the 404 may have come from a gateway instead of Keystone.
-        retry = retry_terminal_error(domain, seen)
+        retry = retry_terminal_error(domain, observed)
         return _wait_for_korc(retry.message, *retry.writes)
-    if not korc.up_to_date(domain):
+    if not korc.is_up_to_date(domain):
         return _wait_for_korc(f"{mention(body)} is not Available yet. {korc.quote_latest_message(domain)}")
-    return Decision(verdict=admin_ready_verdict(probing, seen, until=seen.now + INTERVAL))
+    return Decision(verdict=admin_ready_verdict(probe_input, observed, until=observed.now + INTERVAL))
 
 
 def _wait_for_korc(message: str, *writes: Write, linger: bool = True) -> Decision:

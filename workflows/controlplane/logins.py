@@ -21,7 +21,7 @@ import yaml
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.documents import LimitedLoader, TooComplex
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.children.state import has_data, matches_manifest
 from workflows.controlplane import manifests, reasons
 from workflows.logins import clouds
@@ -43,16 +43,16 @@ FILE_SECRET = "keystone-admin-cloud"  # noqa: S105
 class LoginSource:
     """The content of the Secret that the login comes from. It has the password, so it never leaves an activity.
 
-    uid        salts the login's digest, so that a reader of the digest cannot try passwords against it
-    text       the password, or the `clouds.yaml`
-    authority  the `cacert` beside a `clouds.yaml`
-    is_korcs   this is the Secret that K-ORC reads, which a person has provided
+    uid             salts the login's digest, so that a reader of the digest cannot try passwords against it
+    text            the password, or the `clouds.yaml`
+    ca_pem          the `cacert` beside a `clouds.yaml`
+    is_korc_secret  this is the Secret that K-ORC reads, which a person has provided
     """
 
     uid: str
     text: str = field(repr=False)
-    authority: str = ""
-    is_korcs: bool = False
+    ca_pem: str = ""
+    is_korc_secret: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -61,8 +61,8 @@ class LoginValues:
 
     digest: str
     has_password: bool
-    for_korc: Mapping[str, str] = field(repr=False)
-    for_probe: Mapping[str, str] = field(repr=False)
+    korc_values: Mapping[str, str] = field(repr=False)
+    probe_values: Mapping[str, str] = field(repr=False)
 
 
 def password_ref(plane: ControlPlane) -> tuple[str, str]:
@@ -90,7 +90,7 @@ def check_source(plane: ControlPlane, source: LoginSource, bundle: str) -> Verdi
     name, key = password_ref(plane)
     korcs_name = plane.managed_cred_ref["secretName"]
 
-    if source.is_korcs:
+    if source.is_korc_secret:
         if fault := _describe_spec_mismatch(plane, source.text):
             secret = f"Secret {plane.namespace}/{korcs_name}"
             return _login_error(
@@ -116,21 +116,21 @@ def check_source(plane: ControlPlane, source: LoginSource, bundle: str) -> Verdi
 
 def build_secret_values(plane: ControlPlane, source: LoginSource, bundle: str) -> LoginValues:
     """Builds the login from a source that `check_source` has accepted. `bundle` is the CA that the plane names."""
-    is_document = source.is_korcs or uses_clouds_yaml(plane)
+    is_document = source.is_korc_secret or uses_clouds_yaml(plane)
     document = source.text if is_document else _render_clouds_yaml(plane, source.text)
-    tenants_authority = bundle or source.authority
-    korcs_authority = source.authority if source.is_korcs else tenants_authority
+    tenants_authority = bundle or source.ca_pem
+    korcs_authority = source.ca_pem if source.is_korc_secret else tenants_authority
 
     names = (plane.admin_user, plane.admin_project, plane.admin_domain, plane.cred_ref)
-    parts = (source.uid, document, korcs_authority, tenants_authority, clouds.Cloud.of(plane), names)
+    parts = (source.uid, document, korcs_authority, tenants_authority, clouds.Cloud.from_plane(plane), names)
     digest = fingerprint(repr(parts).encode())[:16]
 
     cloud = _parse_cloud_entry(plane, document)
     return LoginValues(
         digest=digest,
         has_password="password" in _mapping_at(cloud, "auth"),
-        for_korc=_secret_values(document, korcs_authority),
-        for_probe=_secret_values(_probe_clouds_yaml(plane, cloud, digest, tenants_authority), tenants_authority),
+        korc_values=_secret_values(document, korcs_authority),
+        probe_values=_secret_values(_probe_clouds_yaml(plane, cloud, digest, tenants_authority), tenants_authority),
     )
 
 
@@ -144,30 +144,30 @@ def lacks_plane_url(plane: ControlPlane, document: str) -> bool:
     return bool(urls) and _without_api_version(plane.auth_url) not in urls
 
 
-def check_korcs_secrets(children: Manifests, content: Mapping[str, str], seen: Observed) -> Verdict | None:
+def check_korc_secrets(children: ChildManifests, content: Mapping[str, str], observed: Observed) -> Verdict | None:
     """Returns a False condition if one of K-ORC's Secrets is being deleted, or is foreign and has another login.
 
     content  the fingerprint of each value that the Secrets should have
     """
     for body in manifests.korc_credential_secrets(children):
-        live = seen.of(body)
+        live = observed.get(body)
         if live is None:
             continue
         if live.deleting:
             return _login_error(_describe_deleting(body))
-        if not children.marks.own(live.metadata) and not includes(live.data, content):
+        if not children.marks.owns(live.metadata) and not includes(live.data, content):
             return _login_error(_describe_foreign(children, body))
     return None
 
 
 def secret_writes(
-    children: Manifests, bodies: tuple[Body, ...], content: Mapping[str, str], seen: Observed
+    children: ChildManifests, bodies: tuple[Body, ...], content: Mapping[str, str], observed: Observed
 ) -> tuple[Write, ...]:
     """Returns the writes that give these Secrets the content. A Secret that is not the plane's own is skipped."""
     writes = []
     for body in bodies:
-        live = seen.of(body)
-        if live is not None and not children.marks.own(live.metadata):
+        live = observed.get(body)
+        if live is not None and not children.marks.owns(live.metadata):
             continue
         if live is None or not has_data(live, content) or not matches_manifest(live, body):
             writes.append(write(WriteOperation.APPLY, body))
@@ -177,16 +177,16 @@ def secret_writes(
 def _render_clouds_yaml(plane: ControlPlane, password: str) -> str:
     # Strip the trailing newline that a Secret gets when it is created from a file.
     password = password.rstrip("\r\n")
-    cloud = clouds.Cloud.of(plane)
+    cloud = clouds.Cloud.from_plane(plane)
     login = clouds.password_login(cloud, plane.admin_user, plane.admin_domain, password, plane.admin_project)
     return login[clouds.DOCUMENT]
 
 
-def _probe_clouds_yaml(plane: ControlPlane, cloud: Mapping[str, Any], digest: str, authority: str) -> str:
+def _probe_clouds_yaml(plane: ControlPlane, cloud: Mapping[str, Any], digest: str, ca_pem: str) -> str:
     """Returns the `clouds.yaml` for the probe: the admin's login with the URL and interface that tenants receive."""
     entry = {**cloud, "endpoint_type": plane.endpoint_type}
     entry["auth"] = {**_mapping_at(cloud, "auth"), "auth_url": plane.auth_url}
-    if authority:
+    if ca_pem:
         # Remove any `verify: false`, because the probe would then not test the CA certificate.
         entry.pop("verify", None)
     # K-ORC's cache key for clients omits the CA. Put the digest in a field that K-ORC otherwise ignores, so that the
@@ -206,7 +206,7 @@ def _represent_quoted_string(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarN
 _QuotingDumper.add_representer(str, _represent_quoted_string)
 
 
-def _describe_foreign(children: Manifests, secret: Body) -> str:
+def _describe_foreign(children: ChildManifests, secret: Body) -> str:
     meta = secret["metadata"]
     labels = " ".join(f"{key}={value}" for key, value in children.marks.labels.items())
     command = f"kubectl -n {meta['namespace']} label secret {meta['name']} --overwrite {labels}"
@@ -294,10 +294,10 @@ def _without_api_version(url: str) -> str:
     return url.rstrip("/").removesuffix("/v3")
 
 
-def _secret_values(document: str, authority: str) -> dict[str, str]:
+def _secret_values(document: str, ca_pem: str) -> dict[str, str]:
     values = {clouds.DOCUMENT: document}
-    if authority:
-        values[clouds.CACERT] = authority
+    if ca_pem:
+        values[clouds.CACERT] = ca_pem
     return values
 
 

@@ -17,7 +17,7 @@ from workflows.api.kinds import (
 )
 from workflows.api.meta import Meta
 from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE, tenant_store
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.keystone import lookup
 from workflows.keystone.manifests import import_manifest
 from workflows.reconcile.order import OrderRef
@@ -40,7 +40,7 @@ _STORE_KINDS = {kind.kind: kind for kind in (SERVICE_ACCOUNT, CERTIFICATE, SECRE
 class _PlaneMarks(OwnershipMarks):
     """Recognises a plane's objects by their labels alone. One without them is a person's, whatever its owners."""
 
-    def own(self, meta: Meta) -> bool:
+    def owns(self, meta: Meta) -> bool:
         return self.labels.items() <= meta.labels.items()
 
 
@@ -49,24 +49,24 @@ def marks(plane: OrderRef, _uid: str) -> OwnershipMarks:
     return _PlaneMarks(labels={NAME_LABEL: plane.name, NAMESPACE_LABEL: plane.namespace}, prefix=f"{plane.name}-")
 
 
-def korc_write_secret(children: Manifests) -> dict[str, Any]:
+def korc_write_secret(children: ChildManifests) -> dict[str, Any]:
     """Returns the Secret with which K-ORC creates and deletes resources."""
     return _secret(children, children.plane.managed_cred_ref["secretName"])
 
 
-def korc_read_secret(children: Manifests) -> dict[str, Any]:
+def korc_read_secret(children: ChildManifests) -> dict[str, Any]:
     """Returns the Secret with which K-ORC resolves imports."""
     return _secret(children, children.plane.cred_ref["secretName"])
 
 
-def korc_credential_secrets(children: Manifests) -> tuple[dict[str, Any], ...]:
+def korc_credential_secrets(children: ChildManifests) -> tuple[dict[str, Any], ...]:
     """Returns the Secrets for writing and for reading, or just one if the plane names the same Secret for both."""
     writing = korc_write_secret(children)
     reading = korc_read_secret(children)
     return (writing,) if reading == writing else (writing, reading)
 
 
-def probe_secret(children: Manifests, digest: str) -> dict[str, Any]:
+def probe_secret(children: ChildManifests, digest: str) -> dict[str, Any]:
     """Returns the Secret with which K-ORC logs in to probe the admin login that has this digest.
 
     The Secret stays after a successful probe, because orders read Keystone's CA certificate from it.
@@ -76,11 +76,11 @@ def probe_secret(children: Manifests, digest: str) -> dict[str, Any]:
     return _secret(children, children.name(f"login-{digest}"))
 
 
-def domain(children: Manifests) -> dict[str, Any]:
+def domain(children: ChildManifests) -> dict[str, Any]:
     return import_manifest(children, KORC_DOMAIN, "domain-default", {"name": children.plane.admin_domain})
 
 
-def probe(children: Manifests, digest: str = "", keystone_id: str = "") -> dict[str, Any]:
+def probe(children: ChildManifests, digest: str = "", keystone_id: str = "") -> dict[str, Any]:
     """Returns the import that probes the admin login, by looking up the role `admin` under the id `keystone_id`.
 
     It precedes `probe_by_name`, because K-ORC reports why an import by id fails. Without an id it asks for `NO_ROLE`.
@@ -88,18 +88,20 @@ def probe(children: Manifests, digest: str = "", keystone_id: str = "") -> dict[
     return _probe(children, "admin-login", digest, {"id": keystone_id or NO_ROLE})
 
 
-def probe_by_name(children: Manifests, digest: str = "") -> dict[str, Any]:
+def probe_by_name(children: ChildManifests, digest: str = "") -> dict[str, Any]:
     """Returns the import of the role `admin` by name, for a Keystone that does not have the recorded id."""
     return _probe(children, "admin-role", digest, {"filter": {"name": "admin"}})
 
 
-def verified_credential_lease(children: Manifests, login: probed_login.ProbedLogin | None = None) -> dict[str, Any]:
+def verified_credential_lease(
+    children: ChildManifests, login: probed_login.ProbedLogin | None = None
+) -> dict[str, Any]:
     """Returns the Lease that records the login which last passed its probe."""
     text = login.model_dump_json(by_alias=True) if login else ""
     return children.child(LEASE, probed_login.SUFFIX, {probed_login.RECORD: text})
 
 
-def rejected_credential_lease(children: Manifests, digest: str = "", message: str = "") -> dict[str, Any]:
+def rejected_credential_lease(children: ChildManifests, digest: str = "", message: str = "") -> dict[str, Any]:
     """Returns the Lease that records that Keystone has refused the login with this digest."""
     return children.child(LEASE, "refused-login", {LOGIN: digest, REFUSAL: message})
 
@@ -118,12 +120,12 @@ def stores(plane: ControlPlane, marks: OwnershipMarks, openbao_url: str) -> list
     return bodies
 
 
-def _secret(children: Manifests, name: str) -> dict[str, Any]:
+def _secret(children: ChildManifests, name: str) -> dict[str, Any]:
     meta = {"name": name, "namespace": children.plane.namespace, "labels": dict(children.marks.labels)}
     return {"kind": SECRET, "metadata": meta}
 
 
-def _probe(children: Manifests, suffix: str, digest: str, import_: dict[str, Any]) -> dict[str, Any]:
+def _probe(children: ChildManifests, suffix: str, digest: str, import_: dict[str, Any]) -> dict[str, Any]:
     body = children.child(KORC_ROLE, f"{suffix}{lookup.PROBE}", {LOGIN: digest})
     cloud = {"secretName": probe_secret(children, digest)["metadata"]["name"], "cloudName": children.plane.cloud_name}
     return lookup.with_import_spec(body, cloud, import_)

@@ -21,13 +21,13 @@ from workflows.reconcile.verdict import Verdict
 class RotationDecision:
     """The rotation's condition, and what the step has to do.
 
-    replaces  the value for `status.replaces`: the credential that is being replaced, or empty if none is
-    request   the step has to request the rotation, which an earlier attempt may have done already
+    replaces        the value for `status.replaces`: the credential that is being replaced, or empty if none is
+    should_request  the step has to request the rotation, which an earlier attempt may have done already
     """
 
     verdict: Verdict
     replaces: str = ""
-    request: bool = False
+    should_request: bool = False
 
 
 def decide(
@@ -35,16 +35,16 @@ def decide(
 ) -> RotationDecision:
     """Returns the condition, and whether to request the rotation now. `generation` is `metadata.generation`."""
     if spec.bootstrap:
-        if target.missing:
-            return RotationDecision(false_verdict(reasons.WAITING_FOR_BOOTSTRAP, target.missing.message))
+        if target.missing_verdict:
+            return RotationDecision(false_verdict(reasons.WAITING_FOR_BOOTSTRAP, target.missing_verdict.message))
         return _report_done(reasons.BOOTSTRAPPED, f"{target.title} exists.")
     if spec.re_mint and status.last_triggered_generation == generation:
         return _decide_started_rotation(status, target)
-    if target.missing:
-        return RotationDecision(target.missing)
+    if target.missing_verdict:
+        return RotationDecision(target.missing_verdict)
     if not spec.re_mint:
         return _report_done(reasons.NOT_NEEDED, f"{target.title} was not rotated because reMint is not set.")
-    if obstacle := target.paused or target.blocker:
+    if obstacle := target.paused_verdict or target.blocker:
         return RotationDecision(obstacle)
     return _report_in_progress(target, target.current, request=True)
 
@@ -63,12 +63,12 @@ def _decide_started_rotation(status: CredentialRotationStatus, target: RotationT
             reasons.NOT_NEEDED,
             "The rotation requested by reMint is complete. Any edit of the spec requests another rotation.",
         )
-    if target.works and target.current not in ("", status.replaces):
+    if target.is_working and target.current not in ("", status.replaces):
         return _report_replaced(target)
-    if target.paused:
-        return RotationDecision(target.paused, status.replaces)
+    if target.paused_verdict:
+        return RotationDecision(target.paused_verdict, status.replaces)
 
-    old_is_in_use = target.current == status.replaces and not target.missing
+    old_is_in_use = target.current == status.replaces and not target.missing_verdict
     if old_is_in_use and target.blocker:
         return RotationDecision(target.blocker, status.replaces)
     # Repeat the rotation request until it has an effect, because the activity may have crashed after writing the status

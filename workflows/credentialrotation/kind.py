@@ -20,7 +20,9 @@ KIND = OrderKind(
     plane=None,
     # Reconcile as soon as the KeystoneService's status changes, because the next poll could be minutes away after an
     # outage.
-    references=(Reference(CREDENTIAL_ROTATION, ("keystoneService",), KEYSTONE_SERVICE, hold="", noun="their service"),),
+    references=(
+        Reference(CREDENTIAL_ROTATION, ("keystoneService",), KEYSTONE_SERVICE, blocked_reason="", noun="their service"),
+    ),
     steps=(ROTATE,),
     removal=None,
 )

@@ -25,24 +25,24 @@ ADMIN_MARKS = ("cobaltcore.c5c3.io/admin-password-hash", "forge.c5c3.io/admin-pa
 class RotationTarget:
     """The credential that a CredentialRotation names.
 
-    title    names it at the start of a sentence
-    current  its generation or uid, which changes with a rotation; empty while there is none
-    state    a text that changes if a request has replaced the user's password or skipped a failed credential
-             instead of rotating. Such a request must not be repeated
-    works    the current credential is delivered, or Available
-    missing  the rotation's condition while the credential does not exist
-    blocker  the rotation's condition while no rotation may be requested
-    paused   the rotation's condition while the KeystoneService or the plane is paused
-    cause    a sentence on what a running rotation waits for
+    title            names it at the start of a sentence
+    current          its generation or uid, which changes with a rotation; empty while there is none
+    state            a text that changes if a request has replaced the user's password or skipped a failed credential
+                     instead of rotating. Such a request must not be repeated
+    is_working       the current credential is delivered, or Available
+    missing_verdict  the rotation's condition while the credential does not exist
+    blocker          the rotation's condition while no rotation may be requested
+    paused_verdict   the rotation's condition while the KeystoneService or the plane is paused
+    cause            a sentence on what a running rotation waits for
     """
 
     title: str
     current: str
     state: str = ""
-    works: bool
-    missing: Verdict | None = None
+    is_working: bool
+    missing_verdict: Verdict | None = None
     blocker: Verdict | None = None
-    paused: Verdict | None = None
+    paused_verdict: Verdict | None = None
     cause: str = ""
 
 
@@ -89,7 +89,7 @@ def admin_credential_target(plane: ControlPlane, live: Child | None, *, served: 
                 " CredentialRotation."
             )
         missing = false_verdict(reasons.WAITING_FOR_CREDENTIAL, message)
-        return RotationTarget(title=title, current="", works=False, missing=missing, cause=message)
+        return RotationTarget(title=title, current="", is_working=False, missing_verdict=missing, cause=message)
     blocker = None
     if live.deleting:
         blocker = false_verdict(reasons.WAITING_FOR_CREDENTIAL, f"{title} is being deleted.")
@@ -100,9 +100,9 @@ def admin_credential_target(plane: ControlPlane, live: Child | None, *, served: 
     return RotationTarget(
         title=title,
         current=live.metadata.uid,
-        works=korc.available(live) and not live.deleting,
+        is_working=korc.is_available(live) and not live.deleting,
         blocker=blocker,
-        paused=_paused_verdict(f"ControlPlane {plane.key}") if plane.paused else None,
+        paused_verdict=_paused_verdict(f"ControlPlane {plane.key}") if plane.paused else None,
         cause="CobaltCore's operator performs the rotation, so it must be running.",
     )
 
@@ -116,7 +116,7 @@ def account_target(
     credentials  its K-ORC ApplicationCredentials, by generation
     """
     key = f"{service['metadata']['namespace']}/{service['metadata']['name']}"
-    if user is not None and not marks.own(user.metadata):
+    if user is not None and not marks.owns(user.metadata):
         message = f"User {plane.namespace}/{user.metadata.name} does not belong to KeystoneService {key}."
         return false_verdict(reasons.FOREIGN_ACCOUNT, message)
 
@@ -145,10 +145,10 @@ def account_target(
         title=f"The {noun} of KeystoneService {key}",
         current=str(generation or ""),
         state=state,
-        works=ready is not None and ready.status == "True",
-        missing=not_made_yet if user is None else None,
+        is_working=ready is not None and ready.status == "True",
+        missing_verdict=not_made_yet if user is None else None,
         blocker=blocker,
-        paused=_account_paused(service, key, plane),
+        paused_verdict=_account_paused(service, key, plane),
         cause=f"The service's AccountReady condition reports: {ready.message}" if ready else "",
     )
 

@@ -23,12 +23,15 @@ Claims = Callable[[StepInput], Mapping[Kind, Write]]
 class Inspector:
     """Declares the activity that inspects one external system, such as Keystone. Several kinds may share it.
 
-    activity     the activity type
-    summary      its name in the message of a failure
-    is_probe     True for a child that the inspection has made. Steps would remove it as undeclared, so it is hidden
-    has_finding  True for a child on which it has recorded a finding
-    spec_hint    describes values in a spec that the system may reject without giving a cause. Empty if there are none
-    despite      the reasons of False conditions that are inspected like True ones, because the resources stay in use
+    activity           the activity type
+    summary            its name in the message of a failure
+    is_probe           True for a child that the inspection has made. Steps would remove it as undeclared, so it is
+                       hidden
+    has_finding        True for a child on which it has recorded a finding
+    spec_hint          describes values in a spec that the system may reject without giving a cause. Empty if there are
+                       none
+    inspected_reasons  the reasons of False conditions that are inspected like True ones, because the resources stay in
+                       use
     """
 
     activity: str
@@ -37,7 +40,7 @@ class Inspector:
     is_probe: Callable[[Child], bool]
     has_finding: Callable[[Child], bool]
     spec_hint: Callable[[Mapping[str, Any]], str]
-    despite: Collection[str]
+    inspected_reasons: Collection[str]
 
 
 @dataclass(frozen=True)

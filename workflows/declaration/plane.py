@@ -38,25 +38,27 @@ class Server:
 class PlaneRequirements:
     """Declares which parts of its ControlPlane a kind depends on, and which gates the plane has to pass.
 
-    consent      the first gate, which checks the namespace assignment. An order that fails it is frozen
-    gates        the gates after it, in order
-    ignores      dotted paths in `ControlPlaneSpec` that the kind never reads. An edit of any other field reconciles it
-    remote_only  paths that only the orders outside Keystone's cluster read
-    reads_roles  the kind reads `allowedRoles` of its namespace's entry
-    sets_quotas  the kind reads `quotas` of its namespace's entry, and `quotaEndpoints` for them
-    secrets      the Secrets that the plane names and the kind reads
-    follows      other objects that the plane names, by kind. A change of their status reconciles the kind's orders
-    nested       the names of the Secrets in the spec of a followed object, by its kind. They are followed too
-    awaits       the reasons with which an order waits for each dependency. The watcher ends these waits
+    check_assignment    the first gate, which checks the namespace assignment. An order that fails it is frozen
+    gates               the gates after it, in order
+    ignored_fields      dotted paths in `ControlPlaneSpec` that the kind never reads. An edit of any other field
+                        reconciles it
+    remote_only_fields  paths that only the orders outside Keystone's cluster read
+    reads_roles         the kind reads `allowedRoles` of its namespace's entry
+    sets_quotas         the kind reads `quotas` of its namespace's entry, and `quotaEndpoints` for them
+    secrets             the Secrets that the plane names and the kind reads
+    follows             other objects that the plane names, by kind. A change of their status reconciles the kind's
+                        orders
+    nested_secrets      the names of the Secrets in the spec of a followed object, by its kind. They are followed too
+    awaits              the reasons with which an order waits for each dependency. The watcher ends these waits
     """
 
-    consent: Callable[[OrderRef, str, ControlPlane | None], GateFailure | None] = check_namespace_assigned
+    check_assignment: Callable[[OrderRef, str, ControlPlane | None], GateFailure | None] = check_namespace_assigned
     gates: tuple[Callable[[ControlPlane], GateFailure | None], ...] = ()
-    ignores: tuple[str, ...] = ()
-    remote_only: tuple[str, ...] = ()
+    ignored_fields: tuple[str, ...] = ()
+    remote_only_fields: tuple[str, ...] = ()
     reads_roles: bool = False
     sets_quotas: bool = False
     secrets: Callable[[ControlPlane], Iterable[Location]] = lambda _plane: ()
     follows: Mapping[Kind, Callable[[ControlPlane], Iterable[Location]]] = field(default_factory=dict)
-    nested: Mapping[Kind, Callable[[Mapping[str, Any]], Iterable[str]]] = field(default_factory=dict)
+    nested_secrets: Mapping[Kind, Callable[[Mapping[str, Any]], Iterable[str]]] = field(default_factory=dict)
     awaits: Mapping[AwaitedDependency | Server, tuple[str, ...]] = field(default_factory=dict)

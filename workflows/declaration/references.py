@@ -23,43 +23,47 @@ LINGERING = timedelta(seconds=10)
 class Reference:
     """A reference from one order (the source) to another in the same namespace (the target).
 
-    Usually the source names its target, as `userRef` does. With `shared` or several `fields`, the targets are the
-    orders with the same values instead, such as the role assignments with a credential's `userRef` and `projectRef`.
+    Usually the source names its target, as `userRef` does. With `shared_fields` or several `fields`, the targets are
+    the orders with the same values instead, such as the role assignments with a credential's `userRef` and
+    `projectRef`.
 
-    fields  the dotted paths in the source's spec, or `OWN_NAME`
-    shared  the paths in the target's spec that must have the same values. With several `fields`, it defaults to them
-    hold    the reason that a deleted target reports while a source exists; empty if its deletion does not wait
-    noun    what the target is to the source, such as "project", for the message of a waiting deletion
-    why     a further sentence for that message
-    only    limits which deletions wait. It receives the deleted target's name and all targets with the same values,
-            and returns True if that target has to wait. Without it, every target waits
-    stay    with `only`, how long every target still waits after a source's own deletion
-    child   the kind of the source's children that use the target. Some sources block the target's deletion only while
-            they have such a child (`activities.step.blockers`). Without this field, every source blocks it
-    record  the kind and annotation of the child that records an unfinished revocation. A deleted source also holds
-            with this child, because its `child` is gone before Keystone has confirmed the revocation
+    fields             the dotted paths in the source's spec, or `OWN_NAME`
+    shared_fields      the paths in the target's spec that must have the same values. With several `fields`, it defaults
+                       to them
+    blocked_reason     the reason that a deleted target reports while a source exists; empty if its deletion does not
+                       wait
+    noun               what the target is to the source, such as "project", for the message of a waiting deletion
+    explanation        a further sentence for that message
+    blocks_if          limits which deletions wait. It receives the deleted target's name and all targets with the same
+                       values, and returns True if that target has to wait. Without it, every target waits
+    min_wait           with `blocks_if`, how long every target still waits after a source's own deletion
+    child              the kind of the source's children that use the target. Some sources block the target's deletion
+                       only while they have such a child (`activities.step.blockers`). Without this field, every source
+                       blocks it
+    revocation_record  the kind and annotation of the child that records an unfinished revocation. A deleted source also
+                       holds with this child, because its `child` is gone before Keystone has confirmed the revocation
 
-    `divided_by` narrows the events: two orders signal each other only if it returns the same text for both specs.
+    `partition_key` narrows the events: two orders signal each other only if it returns the same text for both specs.
     """
 
     source: Kind
     fields: tuple[str, ...]
     target: Kind
-    hold: str
+    blocked_reason: str
     noun: str
-    why: str = ""
-    only: Callable[[str, Sequence[Body]], bool] | None = None
-    shared: tuple[str, ...] = ()
-    stay: timedelta = timedelta()
+    explanation: str = ""
+    blocks_if: Callable[[str, Sequence[Body]], bool] | None = None
+    shared_fields: tuple[str, ...] = ()
+    min_wait: timedelta = timedelta()
     child: Kind | None = None
-    record: tuple[Kind, str] | None = None
-    divided_by: Callable[[Spec], str] = lambda _spec: ""
+    revocation_record: tuple[Kind, str] | None = None
+    partition_key: Callable[[Spec], str] = lambda _spec: ""
 
     @property
     def target_fields(self) -> tuple[str, ...]:
         """The paths in the target's spec by which it is found. Empty if the source names its target."""
-        if self.shared:
-            return self.shared
+        if self.shared_fields:
+            return self.shared_fields
         return self.fields if len(self.fields) > 1 else ()
 
     def source_key(self, name: str, spec: Spec) -> tuple[str, ...]:

@@ -26,24 +26,24 @@ class InvalidSetup(Exception):
 class Encryption:
     """How a connection to a database is encrypted.
 
-    authority  PEM of the authority that the server's certificate is checked against; empty if it is not checked
-    server     the name that the certificate has to be for
-    needed     a server without TLS is refused
+    ca_pem    PEM of the authority that the server's certificate is checked against; empty if it is not checked
+    server    the name that the certificate has to be for
+    required  a server without TLS is refused
     """
 
-    authority: str = ""
+    ca_pem: str = ""
     server: str = ""
-    needed: bool = True
+    required: bool = True
 
     @property
     def parameters(self) -> dict[str, str]:
         """The parameters of the connection URL. With an authority, OpenBao turns TLS on itself."""
-        if self.authority:
+        if self.ca_pem:
             return {}
-        return {"tls": "skip-verify" if self.needed else "preferred"}
+        return {"tls": "skip-verify" if self.required else "preferred"}
 
 
-PREFERRED = Encryption(needed=False)
+PREFERRED = Encryption(required=False)
 """Works with a server that lacks, offers or requires TLS."""
 
 _ONLY_THE_PRIMARY = {"autocommit": f"IF(CONCAT(@@read_only) IN ('0','OFF'), 'ON', '{READ_ONLY}')"}
@@ -116,7 +116,7 @@ class DatabaseTenant:
             "connection_url": f"{{{{username}}}}:{{{{password}}}}@tcp({address})/?{urlencode(parameters)}",
             # Keep no idle connections, because they would stay on the old primary after a switchover.
             "max_idle_connections": -1,
-            "tls_ca": encryption.authority if encryption else "",
+            "tls_ca": encryption.ca_pem if encryption else "",
             "tls_server_name": encryption.server if encryption else "",
             "username": "root",
             "password": password,
@@ -184,7 +184,7 @@ def _tls_settings(
                 " so OpenBao cannot verify the database's certificate. Set caBundleSecretRef to the Secret that"
                 " contains the CA certificate"
             )
-        return Encryption(needed=tls.mode != "prefer")
+        return Encryption(required=tls.mode != "prefer")
     data = (ca_secret or {}).get("data") or {}
     if not data.get("ca.crt"):
         raise InvalidSetup(f"Secret {namespace}/{name} has no key ca.crt")

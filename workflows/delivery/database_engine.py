@@ -38,9 +38,9 @@ def client_secret(plane_namespace: str) -> dict[str, Any]:
     return {"kind": SECRET, "metadata": {"name": CLIENT, "namespace": plane_namespace}}
 
 
-def missing_client_keys(plane_namespace: str, seen: Observed) -> list[str]:
+def missing_client_keys(plane_namespace: str, observed: Observed) -> list[str]:
     """Returns the keys that the client certificate's Secret lacks. The list is empty once it has been issued."""
-    secret = seen.of(client_secret(plane_namespace))
+    secret = observed.get(client_secret(plane_namespace))
     values = secret.data if secret else {}
     return [key for key in CLIENT_KEYS if not values.get(key)]
 

@@ -45,9 +45,9 @@ class Expiry:
         return self.warn_from <= now
 
 
-def expiry_of(kind: OrderKind, spec: Spec, status: Mapping[str, Any], *, deleted: bool) -> Expiry | None:
+def expiry_of(kind: OrderKind, spec: Spec, status: Mapping[str, Any], *, is_deleted: bool) -> Expiry | None:
     """Returns the expiry of the delivered credential. None if it has none, or if the order is deleted or revoked."""
-    if kind.lifetime is None or deleted:
+    if kind.lifetime is None or is_deleted:
         return None
     conditions = parse_conditions(status)
     if any(condition.reason == ACCESS_REVOKED for condition in conditions):

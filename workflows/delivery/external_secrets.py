@@ -39,9 +39,9 @@ def push_spec(plane: ControlPlane, source: str, remote_key: str) -> dict[str, An
     }
 
 
-def source_deleted(pushed: Child) -> bool:
+def source_deleted(push_secret: Child) -> bool:
     """True if the PushSecret has stopped for good because its source was missing. Replacing it loses no data."""
-    ready = find_condition(pushed.status.conditions, "Ready")
+    ready = find_condition(push_secret.status.conditions, "Ready")
     return ready is not None and ready.status == "False" and ready.reason == SOURCE_DELETED
 
 
@@ -71,15 +71,15 @@ def preflight(body: Body, live: Child, subject: str, now: datetime) -> Preflight
     `subject` identifies the credential to be replaced. A sync that was requested for another subject does not count.
     """
     unix_now = int(now.timestamp())
-    synced = live.status.synced_resource_version
-    request = annotate(body, PREFLIGHT, f"{subject}/{unix_now}/{synced}")
+    synced_version = live.status.synced_resource_version
+    request = annotate(body, PREFLIGHT, f"{subject}/{unix_now}/{synced_version}")
     recorded = re.fullmatch(rf"{re.escape(subject)}/([0-9]{{1,12}})/(.*)", live.metadata.annotations.get(PREFLIGHT, ""))
     if recorded is None:
         return Preflight(request)
 
     requested_at = int(recorded[1])
     age = unix_now - requested_at
-    if synced == recorded[2]:
+    if synced_version == recorded[2]:
         return Preflight(request, age, pending=True)
     refreshed = parse_rfc3339(live.status.refresh_time)
     answered_at = max(requested_at, refreshed.timestamp() if refreshed else 0)

@@ -20,7 +20,7 @@ from typing import ClassVar, Self
 from workflows.api.child import Child
 from workflows.api.kinds import SECRET, Kind
 from workflows.api.rotation import CredentialStatus, Schedule
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.reconcile.observed import Body, Observed, fingerprint
 from workflows.reconcile.times import earliest_future_time
 
@@ -35,14 +35,14 @@ RESTORED = "c5c3.io/restored"
 class RotationTerms:
     """The parts of an order that govern its rotation.
 
-    delivered  the Secret in the order's namespace, which clients read
-    declared   the generation in the spec. It is a minimum, so a live generation above it is not replaced
+    delivered_secret  the Secret in the order's namespace, which clients read
+    spec_generation   the generation in the spec. It is a minimum, so a live generation above it is not replaced
     """
 
-    children: Manifests
-    delivered: Body
+    children: ChildManifests
+    delivered_secret: Body
     schedule: Schedule
-    declared: int = 1
+    spec_generation: int = 1
     paused: bool = False
 
 
@@ -65,31 +65,31 @@ class OverlappingRotation:
 
     terms: RotationTerms
     status: CredentialStatus
-    seen: Observed
+    observed: Observed
 
-    def id_of(self, number: int) -> str:
+    def id_of(self, generation: int) -> str:
         """Returns the id or user name with which clients log in. It is empty until the controller reports it."""
-        return self.credentials[number].metadata.name
+        return self.credentials[generation].metadata.name
 
-    def expiry_of(self, number: int) -> datetime | None:
+    def expiry_of(self, generation: int) -> datetime | None:
         """Returns the time at which the generation expires, or None if it never does."""
         return None
 
-    def failed(self, number: int) -> bool:
+    def has_failed(self, generation: int) -> bool:
         """True if the external system has refused the generation for good, so that only a higher one can work."""
         return False
 
-    def ended(self, number: int) -> str:
+    def end_reason(self, generation: int) -> str:
         """Says why the generation no longer works, such as "has expired". Empty if it works."""
-        child = self.credentials.get(number)
+        child = self.credentials.get(generation)
         if child is None or child.deleting:
             return "no longer exists"
-        return "has expired" if self.expired(number) else ""
+        return "has expired" if self.has_expired(generation) else ""
 
     @property
     def defect(self) -> str:
         """Says why the live generation has to be replaced at once. Empty if it gives the access that was ordered."""
-        return self.ended(self.live)
+        return self.end_reason(self.live)
 
     @property
     def highest_restored(self) -> int:
@@ -107,7 +107,7 @@ class OverlappingRotation:
     @cached_property
     def credentials(self) -> dict[int, Child]:
         """Maps the number of each existing generation to its child."""
-        return self.terms.children.generations(self.kind, self.stems[0], self.seen)
+        return self.terms.children.generations(self.kind, self.stems[0], self.observed)
 
     @property
     def live(self) -> int:
@@ -121,14 +121,14 @@ class OverlappingRotation:
     @cached_property
     def delivered(self) -> int:
         """Returns the generation that the delivered Secret holds, or 0 if that one no longer works."""
-        for number in self.credentials:
-            if self.is_delivered(number) and not self.ended(number):
-                return number
+        for generation in self.credentials:
+            if self.is_delivered(generation) and not self.end_reason(generation):
+                return generation
         return 0
 
     @property
     def declared(self) -> int:
-        return self.terms.declared
+        return self.terms.spec_generation
 
     @property
     def replace_at(self) -> datetime | None:
@@ -144,22 +144,22 @@ class OverlappingRotation:
     def next_date(self) -> datetime | None:
         """Returns the time of the next rotation, expiry or end of a grace period, whichever comes first."""
         return earliest_future_time(
-            self.seen.now, self.replace_at, self.status.previous_delete_at, self.status.expires_at
+            self.observed.now, self.replace_at, self.status.previous_delete_at, self.status.expires_at
         )
 
     @property
-    def due(self) -> bool:
+    def is_due(self) -> bool:
         """True if the schedule, a raised generation or a lost Secret calls for a rotation."""
-        scheduled = self.replace_at is not None and self.replace_at <= self.seen.now
+        scheduled = self.replace_at is not None and self.replace_at <= self.observed.now
         return scheduled or self.declared > self.live or not self.has_secret(self.live)
 
     @property
     def in_grace(self) -> bool:
         end = self.status.previous_delete_at
-        return end is not None and end > self.seen.now
+        return end is not None and end > self.observed.now
 
     @property
-    def wanted(self) -> int:
+    def desired(self) -> int:
         """Returns the generation to work towards: the live one, or its successor."""
         if not self.live:
             # No credential is live yet. Create the first generation, or finish it if its object already exists.
@@ -173,7 +173,7 @@ class OverlappingRotation:
         if self._must_be_replaced_now:
             return self._next_unused_generation
         # Start a rotation only after the previous grace period is over, so that at most two generations are valid.
-        if self.due and not self.previous:
+        if self.is_due and not self.previous:
             return self._next_unused_generation
         return self.live
 
@@ -185,7 +185,7 @@ class OverlappingRotation:
     @property
     def _newest_child(self) -> int:
         """Returns the highest generation whose child exists and is not being deleted, or 0."""
-        return max((number for number, child in self.credentials.items() if not child.deleting), default=0)
+        return max((generation for generation, child in self.credentials.items() if not child.deleting), default=0)
 
     @property
     def _successor_is_under_way(self) -> bool:
@@ -197,7 +197,7 @@ class OverlappingRotation:
             # This generation was restored from a backup and may have been revoked since, so it must not become live.
             return False
         # Keep a failed generation until a higher one is requested, so that the order continues to report its error.
-        is_given_up = self.failed(newest) and self.declared > newest
+        is_given_up = self.has_failed(newest) and self.declared > newest
         return not is_given_up
 
     @property
@@ -213,56 +213,56 @@ class OverlappingRotation:
         clients_have_previous = self.delivered == self.previous
         return clients_have_previous and not self.has_secret(self.live)
 
-    def kept(self, wanted: int) -> set[int]:
+    def kept(self, desired_generation: int) -> set[int]:
         """Returns the generations that stay: live, wanted, delivered, and the previous one during its grace period."""
         kept = {self.live, self.delivered}
-        if not self.is_unusable(wanted):
-            kept.add(wanted)
+        if not self.is_unusable(desired_generation):
+            kept.add(desired_generation)
         if self.in_grace:
             kept.add(self.previous)
-        return kept - {number for number, child in self.credentials.items() if child.deleting}
+        return kept - {generation for generation, child in self.credentials.items() if child.deleting}
 
-    def has_secret(self, number: int) -> bool:
-        secret = self.terms.children.own(SECRET, f"{self.stems[1]}{number}", self.seen)
+    def has_secret(self, generation: int) -> bool:
+        secret = self.terms.children.find_owned(SECRET, f"{self.stems[1]}{generation}", self.observed)
         return secret is not None and bool(secret.data.get(self.value_key))
 
-    def is_delivered(self, number: int) -> bool:
-        secret = self.seen.of(self.terms.delivered)
-        id_ = self.id_of(number)
+    def is_delivered(self, generation: int) -> bool:
+        secret = self.observed.get(self.terms.delivered_secret)
+        id_ = self.id_of(generation)
         if secret is None or not id_:
             return False
         return secret.data.get(self.id_key) == fingerprint(id_.encode())
 
-    def expired(self, number: int) -> bool:
-        if number == self.live and self.status.expires_at:
+    def has_expired(self, generation: int) -> bool:
+        if generation == self.live and self.status.expires_at:
             expiry: datetime | None = self.status.expires_at
         else:
-            expiry = self.expiry_of(number)
-        return expiry is not None and expiry <= self.seen.now
+            expiry = self.expiry_of(generation)
+        return expiry is not None and expiry <= self.observed.now
 
-    def is_unusable(self, number: int) -> bool:
+    def is_unusable(self, generation: int) -> bool:
         """True if the generation's child exists, but has lost its Secret or has expired.
 
         If that generation is not live yet, `kept` leaves it out, so it is deleted and made again.
         """
-        if number not in self.credentials or self.failed(number):
+        if generation not in self.credentials or self.has_failed(generation):
             return False
-        return not self.has_secret(number) or self.expired(number)
+        return not self.has_secret(generation) or self.has_expired(generation)
 
-    def deserves_grace(self, number: int) -> bool:
+    def deserves_grace(self, generation: int) -> bool:
         """True if the generation stays for a grace period when it is replaced."""
-        return number in self.credentials
+        return generation in self.credentials
 
-    def recovered(self) -> Self:
+    def with_recovered_status(self) -> Self:
         """Returns a copy whose status is corrected by the children and the delivered Secret."""
         if self.delivered > max(self.live, self.previous):
             # The delivered Secret is ahead of the status, so the status must be lost or out of date.
             return self._with_delivered_as_live()
         if self.previous not in self.credentials:
-            return self._with_previous_generation(0, self.seen.now)
+            return self._with_previous_generation(0, self.observed.now)
         # Apply a shortened `gracePeriod` to the grace period in progress too, so that a leaked credential can be
         # revoked sooner.
-        latest = self._end_of_grace(self.previous, self.seen.now)
+        latest = self._end_of_grace(self.previous, self.observed.now)
         return self._with(previous_delete_at=min(self.status.previous_delete_at or latest, latest))
 
     def _with_delivered_as_live(self) -> Self:
@@ -270,52 +270,61 @@ class OverlappingRotation:
 
         The newest older generation that still works gets a grace period.
         """
-        older = [number for number in self.credentials if number < self.delivered and not self.ended(number)]
-        switched_at = self.seen.now
+        older = [
+            generation
+            for generation in self.credentials
+            if generation < self.delivered and not self.end_reason(generation)
+        ]
+        switched_at = self.observed.now
         if not self.live:
             # The time of the last rotation was lost with the status, so use the credential's creation time.
-            switched_at = self.credentials[self.delivered].metadata.creation_timestamp or self.seen.now
+            switched_at = self.credentials[self.delivered].metadata.creation_timestamp or self.observed.now
         former = max(older, default=0)
         missed = self._with(generation=former, id=self.id_of(former) if former else None)
-        return missed.switched(self.delivered, switched_at)
+        return missed.with_live_generation(self.delivered, switched_at)
 
-    def switched(self, number: int, at: datetime) -> Self:
-        """Returns a copy in which generation `number` is live since `at`. With 0, no generation is live."""
+    def with_live_generation(self, generation: int, at: datetime) -> Self:
+        """Returns a copy in which `generation` is live since `at`. With 0, no generation is live."""
         # If clients never received the live generation, they still use the previous one, so keep its grace period
         # running.
         keeps_previous = bool(self.previous) and (self.delivered == self.previous or not self.live)
         base = self if keeps_previous else self._with_previous_generation(self.live, at)
-        if not number:
+        if not generation:
             return base._with(generation=None, id=None, expires_at=None, last_rotation=None)
-        return base._with(generation=number, id=self.id_of(number), expires_at=self.expiry_of(number), last_rotation=at)
+        return base._with(
+            generation=generation, id=self.id_of(generation), expires_at=self.expiry_of(generation), last_rotation=at
+        )
 
     def with_revocation_confirmed(self) -> Self:
         """Returns a copy whose status confirms a `rotate --now`, if all generations that it has ended are gone.
 
         Call it only while no removal is under way.
         """
-        remain = any(number <= self.revoked for number in self.credentials)
+        remain = any(generation <= self.revoked for generation in self.credentials)
         if remain or not 0 < self.revoked < self.live:
             return self
         return self._with(revoked_generation=self.revoked)
 
-    def reported(self) -> CredentialStatus:
+    def status_to_report(self) -> CredentialStatus:
         """Returns the status to write, with the time of the next scheduled rotation."""
         return self._with(next_rotation=self.replace_at if self.terms.schedule.interval else None).status
 
-    def _end_of_grace(self, number: int, start: datetime) -> datetime:
+    def _end_of_grace(self, generation: int, start: datetime) -> datetime:
         """A grace period ends at the latest when its credential expires, because the next rotation waits for it."""
-        if number <= self.revoked:
+        if generation <= self.revoked:
             return start
         end = start + self.terms.schedule.grace_period
-        return min(end, self.expiry_of(number) or end)
+        return min(end, self.expiry_of(generation) or end)
 
-    def _with_previous_generation(self, number: int, at: datetime) -> Self:
-        """Returns a copy in which the grace period of generation `number` begins at `at`. With 0, none is running."""
-        if not self.deserves_grace(number):
+    def _with_previous_generation(self, generation: int, at: datetime) -> Self:
+        """Returns a copy in which the grace period of `generation` begins at `at`.
+
+        With 0, none is running.
+        """
+        if not self.deserves_grace(generation):
             return self._with(previous_generation=None, previous_id=None, previous_delete_at=None)
-        end = self._end_of_grace(number, at)
-        return self._with(previous_generation=number, previous_id=self.id_of(number), previous_delete_at=end)
+        end = self._end_of_grace(generation, at)
+        return self._with(previous_generation=generation, previous_id=self.id_of(generation), previous_delete_at=end)
 
     def _with(self, **fields: object) -> Self:
         return replace(self, status=CredentialStatus.model_validate(dict(self.status) | fields))

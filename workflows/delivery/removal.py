@@ -23,8 +23,8 @@ STORE_GRACE = timedelta(seconds=30)
 
 
 class _PushSecretPolicy(RetryingControllerPolicy):
-    def may_delete(self, child: Child, sweep: RemovalScope) -> ChildState:
-        if sweep.plane is None:
+    def may_delete(self, child: Child, scope: RemovalScope) -> ChildState:
+        if scope.plane is None:
             # Delete the PushSecret now, because the teardown is not retried once the ControlPlane is gone.
             return ChildState(phase=Phase.READY)
         return store.restore_deletion_policy(child)
@@ -35,12 +35,12 @@ class _PushSecretPolicy(RetryingControllerPolicy):
             return child.metadata.creation_timestamp
         return super().failed_at(child)
 
-    def while_deleting(self, child: Child, sweep: RemovalScope) -> tuple[Write, ...]:
+    def while_deleting(self, child: Child, scope: RemovalScope) -> tuple[Write, ...]:
         body = reference_to(child)
-        if not (store.deletes_openbao_copy(child) and ObjectKey.of(body) in sweep.seen.stranded):
+        if not (store.deletes_openbao_copy(child) and ObjectKey.of(body) in scope.observed.stranded):
             return ()
         log = "unblocked the deletion of a PushSecret whose store no longer exists; its data remains in OpenBao"
-        return (patch(body, {"spec": {"deletionPolicy": "None"}}, act=WriteOperation.DETACH, log=log),)
+        return (patch(body, {"spec": {"deletionPolicy": "None"}}, operation=WriteOperation.DETACH, log=log),)
 
 
 EXTERNAL_SECRETS = RetryingControllerPolicy("External Secrets")
@@ -49,13 +49,13 @@ BACKUPS = ChildDeclaration(PUSH_SECRET, controller=PUSHES, optional=True)
 """Declares the PushSecret that backs up a delivery (`workflows.delivery.backup`)."""
 
 
-def overdue_pushes(marks: OwnershipMarks, seen: Observed, grace: timedelta = STORE_GRACE) -> list[Child]:
+def overdue_pushes(marks: OwnershipMarks, observed: Observed, grace: timedelta = STORE_GRACE) -> list[Child]:
     """Returns the order's PushSecrets that have been waiting to delete their copy for at least `grace`."""
     overdue = []
-    for child in seen.of_kind(PUSH_SECRET):
+    for child in observed.of_kind(PUSH_SECRET):
         deleted_at = child.metadata.deletion_timestamp
-        if deleted_at is None or seen.now - deleted_at < grace:
+        if deleted_at is None or observed.now - deleted_at < grace:
             continue
-        if store.deletes_openbao_copy(child) and marks.sweeps(PUSH_SECRET, child.metadata):
+        if store.deletes_openbao_copy(child) and marks.may_sweep(PUSH_SECRET, child.metadata):
             overdue.append(child)
     return overdue

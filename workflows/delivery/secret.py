@@ -48,7 +48,9 @@ def delivered_reference(order: OrderRef) -> dict[str, Any]:
     return reference(SECRET, order.namespace, delivered_name(order))
 
 
-def delivered_secret(order: OrderRef, uid: str, namespace_uid: str, inherited: InheritedMetadata) -> dict[str, Any]:
+def delivered_secret(
+    order: OrderRef, uid: str, namespace_uid: str, inherited_metadata: InheritedMetadata
+) -> dict[str, Any]:
     """Returns the Secret's manifest without its data."""
     meta = {
         "name": delivered_name(order),
@@ -56,11 +58,11 @@ def delivered_secret(order: OrderRef, uid: str, namespace_uid: str, inherited: I
         "labels": _labels(order),
         "ownerReferences": build_owner_references(order.kind, order.namespace, order.name, uid, namespace_uid),
     }
-    return inherited.onto({"kind": SECRET, "metadata": meta, "type": "Opaque"})
+    return inherited_metadata.onto({"kind": SECRET, "metadata": meta, "type": "Opaque"})
 
 
 @dataclass(frozen=True, kw_only=True)
-class WantedSecret:
+class DesiredSecret:
     """Describes the Secret that an order is to deliver.
 
     body             its manifest without the data
@@ -75,41 +77,47 @@ class WantedSecret:
     credential_keys: Collection[str]
 
 
-def decide_secret(wanted: WantedSecret, live: Child | None, *, waiting: str, log: str = "") -> Decision | None:
+def decide_secret(desired: DesiredSecret, live: Child | None, *, waiting_reason: str, log: str = "") -> Decision | None:
     """Returns the write that the Secret needs, or why it cannot be written. None if it is up to date.
 
-    waiting  the reason of `DeliveryReady` until the Secret is written
-    log      a line to log after the write
+    waiting_reason  the reason of `DeliveryReady` until the Secret is written
+    log             a line to log after the write
     """
     if live is not None:
-        if not wanted.marks.delivered(live.metadata):
-            return _report_delivery_refused(describe_foreign(wanted.order, live.metadata))
-        is_current = has_data(live, wanted.data)
-        if is_current and _has_metadata(live, wanted):
+        if not desired.marks.owns_delivered_secret(live.metadata):
+            return _report_delivery_refused(describe_foreign(desired.order, live.metadata))
+        is_current = has_data(live, desired.data)
+        if is_current and _has_metadata(live, desired):
             return None
         # Immutability is a problem only if the data must change, because Kubernetes still allows metadata updates.
         if live.immutable and not is_current:
-            return _report_delivery_refused(describe_immutable(wanted.body))
+            return _report_delivery_refused(describe_immutable(desired.body))
     apply = write(
-        WriteOperation.APPLY, wanted.body, log=log, context=f"delivering {mention(wanted.body)}", if_denied=IF_DENIED
+        WriteOperation.APPLY,
+        desired.body,
+        log=log,
+        context=f"delivering {mention(desired.body)}",
+        denial_hint=IF_DENIED,
     )
-    return Decision(verdict=not_ready(DELIVERY_READY, waiting, _describe_outdated(wanted, live)), writes=(apply,))
+    return Decision(
+        verdict=not_ready(DELIVERY_READY, waiting_reason, _describe_outdated(desired, live)), writes=(apply,)
+    )
 
 
-def _has_metadata(live: Child, wanted: WantedSecret) -> bool:
-    if not wanted.marks.controls(live.metadata) or has_obsolete_metadata(live.metadata, wanted.body):
+def _has_metadata(live: Child, desired: DesiredSecret) -> bool:
+    if not desired.marks.controls(live.metadata) or has_obsolete_metadata(live.metadata, desired.body):
         return False
     # Ignore owner references in the comparison. CobaltCore formats them differently, which does not justify a write.
-    ownerless = {**wanted.body, "metadata": {**wanted.body["metadata"], "ownerReferences": ()}}
+    ownerless = {**desired.body, "metadata": {**desired.body["metadata"], "ownerReferences": ()}}
     return matches_manifest(live, ownerless)
 
 
-def _describe_outdated(wanted: WantedSecret, live: Child | None) -> str:
+def _describe_outdated(desired: DesiredSecret, live: Child | None) -> str:
     """Describes what the next write changes. A paused order keeps this message, although its Secret may still work."""
-    secret = mention(wanted.body)
+    secret = mention(desired.body)
     live_data = live.data if live else {}
-    differing = [key for key, digest in wanted.data.items() if live_data.get(key) != digest]
-    if any(key in wanted.credential_keys for key in differing):
+    differing = [key for key, digest in desired.data.items() if live_data.get(key) != digest]
+    if any(key in desired.credential_keys for key in differing):
         return f"{secret} does not contain the current credential yet."
     if differing:
         return (
@@ -146,8 +154,8 @@ def _other_owning_kind(order: OrderRef, live: Meta) -> str:
             return kind
         # Check the labels too, because a restored Secret has no owner, and the Secret of a KeystoneService is owned by
         # its ExternalSecret.
-        labelled = order_from_labels(kind, live.labels, at_home=True)
-        if labelled is not None and labelled.key == order.key:
+        labelled_ref = order_from_labels(kind, live.labels, management_only=True)
+        if labelled_ref is not None and labelled_ref.key == order.key:
             return kind
     return ""
 
@@ -167,9 +175,9 @@ def marks_with_delivered_secret(segment: str, order: OrderRef, uid: str) -> Owne
     return OwnershipMarks(
         labels=ownership_labels(order),
         prefix=child_prefix(order, segment),
-        also=((SECRET, delivered_name(order)),),
-        owner=uid,
-        beside=_labels(order),
+        unprefixed_children=((SECRET, delivered_name(order)),),
+        owner_uid=uid,
+        delivered_secret_labels=_labels(order),
     )
 
 

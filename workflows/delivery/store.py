@@ -22,42 +22,46 @@ RELEASED = "c5c3.io/released-store"
 _FINALIZER = "pushsecret.externalsecrets.io/finalizer"
 
 
-def deletes_openbao_copy(push: Child) -> bool:
+def deletes_openbao_copy(push_secret: Child) -> bool:
     """True if deleting this PushSecret deletes its copy in OpenBao."""
-    return push.spec.get("deletionPolicy") == "Delete"
+    return push_secret.spec.get("deletionPolicy") == "Delete"
 
 
-def is_released(push: Child | None) -> bool:
+def is_released(push_secret: Child | None) -> bool:
     """True if the order has set the PushSecret's policy to `None` for a deleted store, and has not set it back."""
-    return push is not None and RELEASED in push.metadata.annotations and not deletes_openbao_copy(push)
+    return (
+        push_secret is not None
+        and RELEASED in push_secret.metadata.annotations
+        and not deletes_openbao_copy(push_secret)
+    )
 
 
-def unblock_store_deletion(push: Child | None) -> tuple[Write, ...]:
+def unblock_store_deletion(push_secret: Child | None) -> tuple[Write, ...]:
     """Returns the patch after which the PushSecret no longer keeps its store from being deleted."""
-    if push is None or push.deleting or not deletes_openbao_copy(push):
+    if push_secret is None or push_secret.deleting or not deletes_openbao_copy(push_secret):
         return ()
     change = {"metadata": {"annotations": {RELEASED: "true"}}, "spec": {"deletionPolicy": "None"}}
     return (
         patch(
-            reference_to(push),
+            reference_to(push_secret),
             change,
             log="updated a PushSecret so that it no longer blocks the deletion of its secret store",
         ),
     )
 
 
-def restore_deletion_policy(push: Child) -> ChildState:
+def restore_deletion_policy(push_secret: Child) -> ChildState:
     """Undoes `unblock_store_deletion`. Returns READY once deleting the PushSecret would delete its backup again."""
     message = (
         "the PushSecret's secret store was deleted earlier, and External Secrets has not resumed managing its backup"
         " yet"
     )
-    if is_released(push):
-        writes = (patch(reference_to(push), {"spec": {"deletionPolicy": "Delete"}}),)
+    if is_released(push_secret):
+        writes = (patch(reference_to(push_secret), {"spec": {"deletionPolicy": "Delete"}}),)
         return ChildState(phase=Phase.WAITING, message=message, writes=writes)
     # Wait until External Secrets has restored its finalizer. Without it, deleting the PushSecret would leave the backup
     # in OpenBao.
-    if RELEASED in push.metadata.annotations and _FINALIZER not in push.metadata.finalizers:
+    if RELEASED in push_secret.metadata.annotations and _FINALIZER not in push_secret.metadata.finalizers:
         return ChildState(phase=Phase.WAITING, message=message)
     return ChildState(phase=Phase.READY)
 

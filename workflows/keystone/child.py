@@ -48,49 +48,49 @@ _DETACHED = (
 
 
 def decide_child(
-    wanted: Body, marks: OwnershipMarks, seen: Observed, joins: Mapping[str, Body] | None = None
+    desired: Body, marks: OwnershipMarks, observed: Observed, dependencies: Mapping[str, Body] | None = None
 ) -> ChildState:
     """Returns the state of a child that cannot adopt a foreign resource: an import, or a dependent of another child.
 
-    joins  the children that it refers to, by the field of its `status.resource` that has their Keystone id. For an
-           endpoint this is `{"serviceID": service}`
+    dependencies  the children that it refers to, by the field of its `status.resource` that has their Keystone id. For
+                  an endpoint this is `{"serviceID": service}`
     """
-    joins = joins or {}
-    state = decide_spec(wanted, marks, seen)
+    dependencies = dependencies or {}
+    state = decide_spec(desired, marks, observed)
     child = state.child
     if child is None and state.writes:
         # The child does not exist yet. Create it only after the objects that it refers to are Available.
-        return _wait_for_dependencies(wanted, seen, joins) or state
+        return _wait_for_dependencies(desired, observed, dependencies) or state
     if child is None or not state.ready:
         return state
 
-    if refreshing := overdue_refresh(child, seen):
+    if refreshing := overdue_refresh(child, observed):
         return refreshing
     if korc.stopped_on_transient_error(child):
-        return retry_terminal_error(child, seen)
+        return retry_terminal_error(child, observed)
     reported = state_of(child)
     if not reported.ready:
-        return replace(reported, writes=waking.guarded_wake_up(child, seen))
-    return _recreate_if_dependency_replaced(child, marks, seen, joins) or reported
+        return replace(reported, writes=waking.guarded_wake_up(child, observed))
+    return _recreate_if_dependency_replaced(child, marks, observed, dependencies) or reported
 
 
-def decide_import(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState:
+def decide_import(desired: Body, marks: OwnershipMarks, observed: Observed) -> ChildState:
     """Returns the state of an import by `decide_child`, but retries after a 404, which may come from a gateway."""
-    state = decide_child(wanted, marks, seen)
+    state = decide_child(desired, marks, observed)
     if state.phase is Phase.FAILED and state.child is not None and korc.is_deleted_in_keystone(state.child):
-        return retry_terminal_error(state.child, seen)
+        return retry_terminal_error(state.child, observed)
     return state
 
 
-def decide_spec(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState:
+def decide_spec(desired: Body, marks: OwnershipMarks, observed: Observed) -> ChildState:
     """Checks that the child exists as declared. Its status is ignored."""
-    child = seen.of(wanted)
+    child = observed.get(desired)
     if child is None:
-        return awaits_deletion(wanted, marks, seen) or decide_against_manifest(wanted, marks, seen)
-    return check_writable(child, wanted, marks, seen) or decide_against_manifest(wanted, marks, seen)
+        return awaits_deletion(desired, marks, observed) or decide_against_manifest(desired, marks, observed)
+    return check_writable(child, desired, marks, observed) or decide_against_manifest(desired, marks, observed)
 
 
-def check_writable(child: Child, wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState | None:
+def check_writable(child: Child, desired: Body, marks: OwnershipMarks, observed: Observed) -> ChildState | None:
     """Returns None if the order may write the child. Otherwise returns why not: it is foreign, or is being deleted.
 
     In the second case, the state has the writes that let K-ORC finish the deletion.
@@ -101,27 +101,27 @@ def check_writable(child: Child, wanted: Body, marks: OwnershipMarks, seen: Obse
     message = state.message
     if not adoption.keeps_resource_on_delete(child):
         message = f"{message.removesuffix('.')}{korc.describe_restored(child)}."
-    if _is_blocked_by_other_orders(child, seen):
+    if _is_blocked_by_other_orders(child, observed):
         message += (
             " Delete the KeystoneApplicationCredentials and KeystoneRoleAssignments that refer to this order, and"
             " create them again afterward."
         )
     writes: list[Write] = []
-    for dependent in _blocking_dependents(child, marks, seen):
-        writes += _delete_dependent(dependent, seen.now)
+    for dependent in _blocking_dependents(child, marks, observed):
+        writes += _delete_dependent(dependent, observed.now)
     if adoption.keeps_resource_on_delete(child) and not any(
-        _refers_to(other.spec, child) for other in seen.children.values()
+        _refers_to(other.spec, child) for other in observed.children.values()
     ):
         # Removing the finalizers is safe, because nothing has to be deleted in Keystone and no other child needs this
         # one.
         writes += drop_restored_finalizers(child)
-    writes += switch_credentials_ref(child, (wanted.get("spec") or {}).get("cloudCredentialsRef"))
+    writes += switch_credentials_ref(child, (desired.get("spec") or {}).get("cloudCredentialsRef"))
     return replace(state, message=message, writes=tuple(writes))
 
 
 def check_has_finalizer(child: Child, now: datetime) -> ChildState | None:
     """Returns a waiting state while a child that is to be deleted lacks K-ORC's finalizer, and otherwise None."""
-    has_resource = bool(child.status.id) or korc.available(child)
+    has_resource = bool(child.status.id) or korc.is_available(child)
     if adoption.keeps_resource_on_delete(child) or not has_resource or korc.has_korc_finalizer(child):
         return None
     # K-ORC skips objects whose status is complete. Clear `Progressing`, so that it reconciles the object and adds its
@@ -134,16 +134,16 @@ def check_has_finalizer(child: Child, now: datetime) -> ChildState | None:
     return ChildState(phase=Phase.WAITING, message=message, writes=wake, child=child)
 
 
-def awaits_deletion(wanted: Body, marks: OwnershipMarks, seen: Observed) -> ChildState | None:
-    """Returns a waiting state if `wanted` refers to another of the order's children that is being deleted, or None.
+def awaits_deletion(desired: Body, marks: OwnershipMarks, observed: Observed) -> ChildState | None:
+    """Returns a waiting state if `desired` refers to another of the order's children that is being deleted, or None.
 
-    `wanted` must not be created yet, because K-ORC does not finish deleting an object that another refers to.
+    `desired` must not be created yet, because K-ORC does not finish deleting an object that another refers to.
     """
-    spec = wanted.get("spec") or {}
-    for other in seen.children.values():
-        if other.deleting and _refers_to(spec, other) and marks.own(other.metadata):
+    spec = desired.get("spec") or {}
+    for other in observed.children.values():
+        if other.deleting and _refers_to(spec, other) and marks.owns(other.metadata):
             message = (
-                f"{mention(wanted)} will be created after {other.kind} {other.metadata.name} has been deleted and"
+                f"{mention(desired)} will be created after {other.kind} {other.metadata.name} has been deleted and"
                 " recreated."
             )
             return ChildState(phase=Phase.WAITING, message=message, child=other)
@@ -160,7 +160,7 @@ def state_of(child: Child, *, is_ready: bool | None = None) -> ChildState:
     if error is not None:
         return ChildState(phase=Phase.FAILED, message=f"K-ORC has given up on {named}: {error}", child=child)
     if is_ready is None:
-        is_ready = korc.up_to_date(child)
+        is_ready = korc.is_up_to_date(child)
     if is_ready:
         return ChildState(phase=Phase.READY, child=child)
 
@@ -170,20 +170,20 @@ def state_of(child: Child, *, is_ready: bool | None = None) -> ChildState:
     return ChildState(phase=Phase.WAITING, message=message, child=child)
 
 
-def overdue_refresh(child: Child, seen: Observed) -> ChildState | None:
+def overdue_refresh(child: Child, observed: Observed) -> ChildState | None:
     """Makes K-ORC retry if it has updated a resource but failed to read it back. Returns None for any other child."""
-    if not korc.refresh_overdue(child, seen.now) or not korc.is_forced_retry_due(child, seen):
+    if not korc.refresh_overdue(child, observed.now) or not korc.is_forced_retry_due(child, observed):
         return None
     message = f"{mention(reference_to(child))} was updated. Waiting for K-ORC to refresh its status."
-    return waiting_for_write(child, message, force_korc_retry(child, seen.now))
+    return waiting_for_write(child, message, force_korc_retry(child, observed.now))
 
 
-def retry_terminal_error(child: Child, seen: Observed) -> ChildState:
+def retry_terminal_error(child: Child, observed: Observed) -> ChildState:
     """Returns FAILED with K-ORC's terminal error. Once the backoff has passed, it adds the write that retries."""
     message = f"K-ORC failed to reconcile {mention(reference_to(child))}: {korc.terminal_error(child)}"
-    if not korc.is_forced_retry_due(child, seen):
+    if not korc.is_forced_retry_due(child, observed):
         return ChildState(phase=Phase.FAILED, message=f"{message} (the operator will retry after a delay)", child=child)
-    retry = force_korc_retry(child, seen.now)
+    retry = force_korc_retry(child, observed.now)
     return ChildState(
         phase=Phase.FAILED, message=f"{message} (the operator is retrying now)", writes=(retry,), child=child
     )
@@ -192,14 +192,14 @@ def retry_terminal_error(child: Child, seen: Observed) -> ChildState:
 # -- conditions -------------------------------------------------------------------------------------------------------
 
 
-def reasons_by_phase(*, error: str, collision: str, failed: str, waiting: str) -> dict[Phase, str]:
+def reasons_by_phase(*, error: str, collision: str, failed_reason: str, waiting_reason: str) -> dict[Phase, str]:
     """Returns the table with which `blocked_decision` turns the phase of a child into one of a kind's reasons."""
     return {
         Phase.REFUSED: error,
         Phase.COLLISION: collision,
         Phase.PROBING: PROBING,
-        Phase.FAILED: failed,
-        Phase.WAITING: waiting,
+        Phase.FAILED: failed_reason,
+        Phase.WAITING: waiting_reason,
     }
 
 
@@ -249,7 +249,9 @@ def force_korc_retry(child: Child, now: datetime) -> Write:
         if condition.type != "Progressing"
     ]
     meta = {"resourceVersion": child.metadata.resource_version, "annotations": korc.CLEARINGS.with_another(child, now)}
-    return patch(reference_to(child), {"metadata": meta, "status": {"conditions": kept}}, act=WriteOperation.UNLATCH)
+    return patch(
+        reference_to(child), {"metadata": meta, "status": {"conditions": kept}}, operation=WriteOperation.UNLATCH
+    )
 
 
 def switch_credentials_ref(child: Child, login: Body | None) -> tuple[Write, ...]:
@@ -269,13 +271,13 @@ def drop_restored_finalizers(child: Child) -> tuple[Write, ...]:
     if not restored:
         return ()
     kept = [finalizer for finalizer in child.metadata.finalizers if finalizer not in restored]
-    return (patch(reference_to(child), {"metadata": {"finalizers": kept}}, exact=True),)
+    return (patch(reference_to(child), {"metadata": {"finalizers": kept}}, if_unchanged=True),)
 
 
 def detach(child: Child) -> Write:
     """Makes K-ORC leave the resource in Keystone when the child is deleted."""
     spec = {"managedOptions": {"onDelete": "detach"}}
-    return patch(reference_to(child), {"spec": spec}, act=WriteOperation.DETACH, log=_DETACHED)
+    return patch(reference_to(child), {"spec": spec}, operation=WriteOperation.DETACH, log=_DETACHED)
 
 
 def detach_without_login(child: Child, log: str = _DETACHED) -> Write:
@@ -285,7 +287,7 @@ def detach_without_login(child: Child, log: str = _DETACHED) -> Write:
     name. `switch_credentials_ref` restores the reference once the child is being deleted.
     """
     spec = {"managedOptions": {"onDelete": "detach"}, "cloudCredentialsRef": _NO_LOGIN}
-    return patch(reference_to(child), {"spec": spec}, act=WriteOperation.DETACH, log=log)
+    return patch(reference_to(child), {"spec": spec}, operation=WriteOperation.DETACH, log=log)
 
 
 def has_no_login(child: Child) -> bool:
@@ -317,18 +319,18 @@ def _refers_to(spec: Mapping[str, Any], target: Child) -> bool:
     return any(field.lower().endswith(suffix) and value == target.metadata.name for field, value in fields.items())
 
 
-def _blocking_dependents(child: Child, marks: OwnershipMarks, seen: Observed) -> list[Child]:
+def _blocking_dependents(child: Child, marks: OwnershipMarks, observed: Observed) -> list[Child]:
     """Returns the order's children that must be deleted before K-ORC can finish deleting this one."""
     is_import = child.spec.get("managementPolicy") != "managed"
     if is_import and child.kind not in (KORC_ROLE, KORC_KEYSTONE_GROUP):
         # Keep the dependents of this import. They could be Keystone users, which must not be deleted just to recreate
         # an import.
         return []
-    dependents = (other for other in seen.children.values() if _refers_to(other.spec, child))
+    dependents = (other for other in observed.children.values() if _refers_to(other.spec, child))
     return [
         other
         for other in dependents
-        if marks.own(other.metadata) and not other.deleting and adoption.is_safe_to_delete(other, seen.ids)
+        if marks.owns(other.metadata) and not other.deleting and adoption.is_safe_to_delete(other, observed.ids)
     ]
 
 
@@ -341,31 +343,31 @@ def _delete_dependent(dependent: Child, now: datetime) -> tuple[Write, ...]:
     return (write(WriteOperation.DELETE, reference_to(dependent)),)
 
 
-def _is_blocked_by_other_orders(child: Child, seen: Observed) -> bool:
+def _is_blocked_by_other_orders(child: Child, observed: Observed) -> bool:
     """True if K-ORC cannot delete a user or project because of other orders' role assignments or credentials."""
     if child.kind not in (KORC_USER, KORC_PROJECT):
         return False
-    if any(_refers_to(other.spec, child) for other in seen.children.values()):
+    if any(_refers_to(other.spec, child) for other in observed.children.values()):
         # K-ORC's finalizer may be waiting for this order's own children, so do not blame other orders.
         return False
     finalizers = child.metadata.finalizers
     return any(korc.finalizer(kind) in finalizers for kind in (KORC_ROLE_ASSIGNMENT, KORC_APPLICATION_CREDENTIAL))
 
 
-def _wait_for_dependencies(wanted: Body, seen: Observed, joins: Mapping[str, Body]) -> ChildState | None:
+def _wait_for_dependencies(desired: Body, observed: Observed, dependencies: Mapping[str, Body]) -> ChildState | None:
     """Delays a child until its dependencies are Available.
 
     K-ORC would wait by itself, but would reconcile and write the child on every change of a dependency.
     """
-    for dependency in joins.values():
-        if not _is_usable(seen.of(dependency)):
-            message = f"{mention(wanted)} will be created once {mention(dependency)} is Available."
+    for dependency in dependencies.values():
+        if not _is_usable(observed.get(dependency)):
+            message = f"{mention(desired)} will be created once {mention(dependency)} is Available."
             return ChildState(phase=Phase.WAITING, message=message)
     return None
 
 
 def _is_usable(dependency: Child | None) -> bool:
-    if dependency is None or not korc.up_to_date(dependency):
+    if dependency is None or not korc.is_up_to_date(dependency):
         return False
     # Wait until the dependency has its final name, because a read during the rename can leave the old name in
     # Keystone's cache.
@@ -373,18 +375,18 @@ def _is_usable(dependency: Child | None) -> bool:
 
 
 def _recreate_if_dependency_replaced(
-    child: Child, marks: OwnershipMarks, seen: Observed, joins: Mapping[str, Body]
+    child: Child, marks: OwnershipMarks, observed: Observed, dependencies: Mapping[str, Body]
 ) -> ChildState | None:
     """Deletes the child if a resource that it refers to has got a new id in Keystone. Returns None otherwise.
 
     For example, newer versions of K-ORC create a vanished service again under a new id. They do not reconcile its
     endpoints, which stay Available although they are gone. The next decision creates the deleted child again.
     """
-    for field, dependency in joins.items():
-        live = seen.of(dependency)
+    for field, dependency in dependencies.items():
+        live = observed.get(dependency)
         if live is None:
             continue
-        if live.metadata.name.startswith(marks.prefix) and not marks.own(live.metadata):
+        if live.metadata.name.startswith(marks.prefix) and not marks.owns(live.metadata):
             # Ignore this object's ID: it has the name of the order's child, but the order does not own it.
             continue
         former_id = child.status.resource.get(field)

@@ -45,10 +45,10 @@ def _ca_secrets(plane: ControlPlane) -> Iterator[Location]:
 
 
 FOR_RESOURCES = PlaneRequirements(
-    gates=(check_admin_credential,), ignores=(*_DATABASE, *_PUBLIC_ADDRESS, "secret_store_ref")
+    gates=(check_admin_credential,), ignored_fields=(*_DATABASE, *_PUBLIC_ADDRESS, "secret_store_ref")
 )
 """How a kind uses the plane if it creates resources in Keystone and delivers no Secret."""
 FOR_LOGINS = PlaneRequirements(
-    gates=(check_admin_credential,), ignores=_DATABASE, remote_only=_PUBLIC_ADDRESS, secrets=_ca_secrets
+    gates=(check_admin_credential,), ignored_fields=_DATABASE, remote_only_fields=_PUBLIC_ADDRESS, secrets=_ca_secrets
 )
 """How a kind uses the plane if it delivers a Keystone login."""

@@ -44,9 +44,9 @@ def reported_grant(assignment: Child) -> Grant | None:
     return Grant(ids["roleID"], actor, ids["projectID"], to_group=bool(ids.get("groupID")))
 
 
-def recorded_grant(recorder: Child, *, to_group: bool) -> Grant | None:
+def recorded_grant(annotated_child: Child, *, to_group: bool) -> Grant | None:
     """Returns the grant in the annotation of a Lease or a RoleAssignment, or None."""
-    match = _GRANT.fullmatch(recorder.metadata.annotations.get(GRANT_IDS, ""))
+    match = _GRANT.fullmatch(annotated_child.metadata.annotations.get(GRANT_IDS, ""))
     return Grant(match[1], match[2], match[3], to_group) if match else None
 
 

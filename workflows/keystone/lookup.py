@@ -73,15 +73,18 @@ class Lookup:
 
 @dataclass(frozen=True)
 class LookupPending:
-    """There is no result yet. `probe` is the import that is waited for, and `refused` is True if that is foreign."""
+    """There is no result yet.
+
+    `probe` is the import that is waited for, and `is_rejected` is True if that is foreign.
+    """
 
     message: str
     writes: tuple[Write, ...] = ()
     probe: Child | None = None
-    refused: bool = False
+    is_rejected: bool = False
 
     def state(self, phase: Phase = Phase.WAITING) -> ChildState:
-        phase = Phase.REFUSED if self.refused else phase
+        phase = Phase.REFUSED if self.is_rejected else phase
         return ChildState(phase=phase, message=self.message, writes=self.writes, child=self.probe)
 
 
@@ -112,51 +115,51 @@ def is_importable(id_: str) -> bool:
     return _UUID.fullmatch(id_) is not None
 
 
-def with_import_spec(body: Body, login: Body, what: Body) -> dict[str, Any]:
-    """Returns `body` with the spec of an import. `what` is `{"id": ...}` or `{"filter": ...}`.
+def with_import_spec(body: Body, login: Body, import_spec: Body) -> dict[str, Any]:
+    """Returns `body` with the spec of an import. `import_spec` is `{"id": ...}` or `{"filter": ...}`.
 
     `login` is the `cloudCredentialsRef` with which K-ORC looks the resource up.
     """
-    return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "unmanaged", "import": what}}
+    return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "unmanaged", "import": import_spec}}
 
 
 def proof_kind(plane: ControlPlane) -> Kind:
     return KORC_ROLE if plane.keystone_id else KORC_DOMAIN
 
 
-def proof_for(name: str, serves: Kind, marks: OwnershipMarks, plane: ControlPlane, login: Body) -> dict[str, Any]:
+def proof_for(name: str, for_kind: Kind, marks: OwnershipMarks, plane: ControlPlane, login: Body) -> dict[str, Any]:
     """Returns the manifest of a proof: an import of a resource that always exists, which K-ORC reads with `login`.
 
-    serves  the kind of the children that the proof is made for. A removal of that kind removes the proof too
+    for_kind  the kind of the children that the proof is made for. A removal of that kind removes the proof too
     """
     body = temporary_child(proof_kind(plane), name, plane.namespace, marks)
-    body["metadata"]["annotations"] = {SWEPT_WITH: serves.kind}
+    body["metadata"]["annotations"] = {SWEPT_WITH: for_kind.kind}
     what = {"id": plane.keystone_id} if plane.keystone_id else {"filter": {"name": plane.admin_domain}}
     return with_import_spec(body, login, what)
 
 
-def look_up(lookup: Lookup, seen: Observed) -> LookupPending | ResourceGone | ResourceFound:
+def look_up(lookup: Lookup, observed: Observed) -> LookupPending | ResourceGone | ResourceFound:
     """Returns the lookup's result, or its next writes."""
     message = lookup.message
-    if obstacle := _check_objects(lookup, seen):
+    if obstacle := _check_objects(lookup, observed):
         return obstacle
 
-    probes = [live for live in map(seen.of, lookup.probes) if live is not None and not live.deleting]
+    probes = [live for live in map(observed.get, lookup.probes) if live is not None and not live.deleting]
     for probe in probes:
         if korc.read_probe(probe) is korc.ImportResult.RESOLVED and not lookup.is_empty(probe):
-            if lookup.expires and not is_fresh(probe, seen.now):
+            if lookup.expires and not is_fresh(probe, observed.now):
                 return LookupPending(message, (_delete(probe),))
             return ResourceFound(probe)
     if len(probes) < len(lookup.probes):
-        return _create_probes(lookup, seen)
+        return _create_probes(lookup, observed)
 
     pending = [probe for probe in probes if not lookup.is_empty(probe)]
     if pending or lookup.proof is None:
         # A probe on which K-ORC has stopped would never report, so it is deleted and then created again.
-        given_up = [probe for probe in probes if is_given_up(probe, seen.now)]
+        given_up = [probe for probe in probes if is_given_up(probe, observed.now)]
         return pending_lookup(message, (pending or probes)[0], *map(_delete, given_up))
 
-    proof = seen.of(lookup.proof)
+    proof = observed.get(lookup.proof)
     if proof is None:
         return pending_lookup(message, None, write(WriteOperation.CREATE, lookup.proof))
     if _resolved_in_time(proof) and not proof.deleting:
@@ -169,15 +172,15 @@ def look_up(lookup: Lookup, seen: Observed) -> LookupPending | ResourceGone | Re
     return pending_lookup(message, proof, *map(_delete, probes))
 
 
-def confirm_resource_exists(probe: Body, message: str, marks: OwnershipMarks, seen: Observed) -> ChildState:
+def confirm_resource_exists(probe: Body, message: str, marks: OwnershipMarks, observed: Observed) -> ChildState:
     """Looks up a resource that has to exist. The state is READY for `TRUST` after the probe has found it."""
-    live = seen.of(probe)
-    if live is not None and _may_have_just_resolved(live, seen.now):
+    live = observed.get(probe)
+    if live is not None and _may_have_just_resolved(live, observed.now):
         return pending_lookup(message, live).state()
-    result = look_up(Lookup(probes=[probe], marks=marks, message=message, expires=True), seen)
+    result = look_up(Lookup(probes=[probe], marks=marks, message=message, expires=True), observed)
     if isinstance(result, LookupPending):
         return result.state()
-    return ChildState(phase=Phase.READY, child=seen.of(probe))
+    return ChildState(phase=Phase.READY, child=observed.get(probe))
 
 
 def pending_lookup(message: str, probe: Child | None, *writes: Write) -> LookupPending:
@@ -197,16 +200,16 @@ def is_given_up(probe: Child, now: datetime) -> bool:
     return korc.terminal_error(probe) is not None and now - (probe.metadata.creation_timestamp or now) >= _RETRY
 
 
-def _check_objects(lookup: Lookup, seen: Observed) -> LookupPending | None:
+def _check_objects(lookup: Lookup, observed: Observed) -> LookupPending | None:
     """Handles an import that is foreign, stuck or outdated. Returns None if all imports are usable."""
     for body in filter(None, (*lookup.probes, lookup.proof)):
-        live = seen.of(body)
+        live = observed.get(body)
         if live is None:
             continue
-        if state := check_writable(live, body, lookup.marks, seen):
+        if state := check_writable(live, body, lookup.marks, observed):
             is_foreign = state.phase is Phase.REFUSED
             if is_foreign or state.writes:
-                return LookupPending(f"{lookup.message}: {state.message}", state.writes, refused=is_foreign)
+                return LookupPending(f"{lookup.message}: {state.message}", state.writes, is_rejected=is_foreign)
         elif switch := switch_credentials_ref(live, body["spec"]["cloudCredentialsRef"]):
             # Switch the import to the current credential, because K-ORC could neither resolve nor delete it with the
             # old one.
@@ -217,14 +220,14 @@ def _check_objects(lookup: Lookup, seen: Observed) -> LookupPending | None:
     return None
 
 
-def _create_probes(lookup: Lookup, seen: Observed) -> LookupPending:
+def _create_probes(lookup: Lookup, observed: Observed) -> LookupPending:
     """Creates the missing probes. A proof from an earlier round is deleted first, because it has to be newer."""
-    former = seen.of(lookup.proof) if lookup.proof else None
+    former = observed.get(lookup.proof) if lookup.proof else None
     if lookup.proof is None or former is None:
-        missing = [write(WriteOperation.CREATE, probe) for probe in lookup.probes if seen.of(probe) is None]
-        return pending_lookup(lookup.message, seen.of(lookup.probes[0]), *missing)
+        missing = [write(WriteOperation.CREATE, probe) for probe in lookup.probes if observed.get(probe) is None]
+        return pending_lookup(lookup.message, observed.get(lookup.probes[0]), *missing)
     outdated = former.spec.get("import") != lookup.proof["spec"]["import"]
-    is_over = _is_resolved(former) or is_given_up(former, seen.now) or outdated
+    is_over = _is_resolved(former) or is_given_up(former, observed.now) or outdated
     # Delete the previous proof import only after it has finished, so that the probes are not recreated in a loop during
     # an outage.
     if is_over and not former.deleting:
@@ -246,7 +249,7 @@ def _is_resolved(probe: Child) -> bool:
 
 def _resolved_at(probe: Child) -> datetime | None:
     """Returns when the import found its resource. If K-ORC has reported only the id, returns when it was created."""
-    return korc.reported_at(probe) if korc.up_to_date(probe) else probe.metadata.creation_timestamp
+    return korc.reported_at(probe) if korc.is_up_to_date(probe) else probe.metadata.creation_timestamp
 
 
 def _may_have_just_resolved(probe: Child, now: datetime) -> bool:
@@ -265,7 +268,7 @@ def _resolved_in_time(probe: Child) -> bool:
     """
     if not _is_resolved(probe):
         return False
-    if not korc.up_to_date(probe):
+    if not korc.is_up_to_date(probe):
         # K-ORC has reported only the ID so far. If the import has conditions, they come from a failed attempt.
         return not probe.status.conditions
     created_at = probe.metadata.creation_timestamp

@@ -6,18 +6,18 @@ from collections.abc import Mapping
 from typing import Any
 
 from workflows.api.kinds import Kind
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.reconcile.observed import Body
 
 
-def import_manifest(children: Manifests, kind: Kind, suffix: str, filter_: Body) -> dict[str, Any]:
+def import_manifest(children: ChildManifests, kind: Kind, suffix: str, filter_: Body) -> dict[str, Any]:
     """Returns a child that finds an existing resource, and never changes or deletes it."""
     spec = {"cloudCredentialsRef": children.plane.cred_ref, "managementPolicy": "unmanaged"}
     return {**children.child(kind, suffix), "spec": {**spec, "import": {"filter": filter_}}}
 
 
 def managed_manifest(
-    children: Manifests, kind: Kind, suffix: str, resource: Body, annotations: Mapping[str, str] | None = None
+    children: ChildManifests, kind: Kind, suffix: str, resource: Body, annotations: Mapping[str, str] | None = None
 ) -> dict[str, Any]:
     """Returns a child whose resource K-ORC creates, updates and deletes."""
     spec = {"cloudCredentialsRef": children.plane.managed_cred_ref, "managementPolicy": "managed", "resource": resource}

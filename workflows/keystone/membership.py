@@ -11,7 +11,7 @@ from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_USER
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.orders.keystoneuser import KeystoneUserStatus
 from workflows.api.plane_spec import Group
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.keystone import findings
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Body
@@ -61,9 +61,9 @@ class Membership:
 
     user_name: str
     user: KeystoneUserStatus
-    user_children: Manifests
+    user_children: ChildManifests
     project: KeystoneProjectStatus
-    project_children: Manifests
+    project_children: ChildManifests
 
     def __str__(self) -> str:
         return f"user {self.user_name!r} on project {self.project.project_name!r}"
@@ -75,7 +75,7 @@ class GroupMembership:
 
     group: Group
     project: KeystoneProjectStatus
-    project_children: Manifests
+    project_children: ChildManifests
 
     def __str__(self) -> str:
         return f"{self.group} on project {self.project.project_name!r}"
@@ -94,13 +94,13 @@ def check_references(type_: str, inputs: StepInput, references: Mapping[str, Seq
 
 
 def check_reference(
-    type_: str, inputs: StepInput, noun: str, name: str, orders: Sequence[Body], *, by_name: bool = False
+    type_: str, inputs: StepInput, noun: str, name: str, orders: Sequence[Body], *, needs_name: bool = False
 ) -> Verdict | None:
     """Returns the False condition `type_` unless the referenced order exists, has the same plane, and is ready.
 
-    noun     `user` or `project`
-    orders   the order with that `name`, or nothing if it does not exist
-    by_name  the caller needs the resource's name in Keystone, and not only its id
+    noun        `user` or `project`
+    orders      the order with that `name`, or nothing if it does not exist
+    needs_name  the caller needs the resource's name in Keystone, and not only its id
     """
     referenced = _REFERENCED[noun]
     named = f"{referenced.kind} {inputs.ref.namespace}/{name}"
@@ -116,7 +116,7 @@ def check_reference(
             " the same ControlPlane."
         )
         return not_ready(type_, PLANE_MISMATCH, message, REFRESH_SECONDS)
-    if cause := _why_not_ready(order, referenced.condition, by_name=by_name):
+    if cause := _why_not_ready(order, referenced.condition, needs_name=needs_name):
         return not_ready(type_, referenced.waiting, f"{named} is not ready: {cause}.", REFRESH_SECONDS)
     return None
 
@@ -159,15 +159,15 @@ def is_last_role(name: str, assignments: Sequence[Body]) -> bool:
     return last["metadata"]["name"] == name and not _has_successor(last, assignments)
 
 
-def _has_successor(deleted: Body, assignments: Sequence[Body]) -> bool:
+def _has_successor(deleted_order: Body, assignments: Sequence[Body]) -> bool:
     """True if another order grants the same role as soon as this one is gone, as after the order's rename."""
-    role = keystone_name_key(deleted["spec"]["role"])
+    role = keystone_name_key(deleted_order["spec"]["role"])
     staying = [order for order in assignments if not order["metadata"].get("deletionTimestamp")]
     duplicates = [order for order in staying if keystone_name_key(order["spec"]["role"]) == role]
     if not duplicates:
         return False
     successor = oldest_duplicate(duplicates)
-    if plane_of(successor) != plane_of(deleted) or is_paused(successor["metadata"].get("annotations")):
+    if plane_of(successor) != plane_of(deleted_order) or is_paused(successor["metadata"].get("annotations")):
         return False
     # This reason shows that the ControlPlane allows the other order and that its user and project are ready, so only
     # the duplicate blocks it.
@@ -185,14 +185,14 @@ def condition_of(order: Body, type_: str) -> Body:
     return next((condition for condition in conditions if condition.get("type") == type_), {})
 
 
-def _why_not_ready(order: Body, type_: str, *, by_name: bool) -> str:
+def _why_not_ready(order: Body, type_: str, *, needs_name: bool) -> str:
     """Returns why a referenced order cannot be used, or an empty string if it can."""
     if order["metadata"].get("deletionTimestamp"):
         return "it is being deleted"
     condition = condition_of(order, type_)
     if not condition:
         return "not reconciled yet"
-    if _is_usable(order, condition, by_name=by_name):
+    if _is_usable(order, condition, needs_name=needs_name):
         return ""
     cause = f"its {type_} condition reports {condition.get('reason')}"
     if is_paused(order["metadata"].get("annotations")):
@@ -200,10 +200,10 @@ def _why_not_ready(order: Body, type_: str, *, by_name: bool) -> str:
     return cause
 
 
-def _is_usable(order: Body, condition: Body, *, by_name: bool) -> bool:
+def _is_usable(order: Body, condition: Body, *, needs_name: bool) -> bool:
     if condition.get("status") == "True":
         return True
     if condition.get("reason") in KEEPS_PASSWORD:
         return bool(order["status"].get("passwordGeneration"))
     # A manually renamed resource keeps its ID, so it is still usable unless the caller needs its name.
-    return condition.get("reason") == findings.CHANGED and not by_name
+    return condition.get("reason") == findings.CHANGED and not needs_name

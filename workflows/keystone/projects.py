@@ -56,11 +56,11 @@ def deletes_keystone_project(project: Child) -> bool:
     return not adoption.keeps_resource_on_delete(project)
 
 
-def importers(project: Child, seen: Observed) -> list[Child]:
+def importers(project: Child, observed: Observed) -> list[Child]:
     """Returns the children by which other orders use the project of this managed child."""
     if project.kind != KORC_PROJECT:
         return []
-    return [other for other in seen.of_kind(KORC_PROJECT) if _is_in_use(other) and _imports_project(other, project)]
+    return [other for other in observed.of_kind(KORC_PROJECT) if _is_in_use(other) and _imports_project(other, project)]
 
 
 def _is_in_use(child: Child) -> bool:

@@ -24,33 +24,33 @@ UNSERVED = (
 
 
 def decide_binding(
-    imported: Body, assigned: Body, assignment: ChildState, marks: OwnershipMarks, seen: Observed
+    role_import: Body, assignment_body: Body, assignment: ChildState, marks: OwnershipMarks, observed: Observed
 ) -> list[ChildState]:
     """Returns the states of the role's import and of its assignment. Every message names the role.
 
-    imported    the manifest of the role's import
-    assigned    the manifest of the RoleAssignment
-    assignment  the state of the RoleAssignment. The result omits it, and with it its writes, while the role's import
-                is foreign or is being repeated
+    role_import      the manifest of the role's import
+    assignment_body  the manifest of the RoleAssignment
+    assignment       the state of the RoleAssignment. The result omits it, and with it its writes, while the role's
+                     import is foreign or is being repeated
     """
-    role = decide_child(imported, marks, seen)
-    if role.child is not None and korc.is_import_stalled(role.child, seen.now):
+    role = decide_child(role_import, marks, observed)
+    if role.child is not None and korc.is_import_stalled(role.child, observed.now):
         hint = "(K-ORC has not found it after several minutes, so it may not exist in Keystone)"
         role = replace(role, message=f"{role.message} {hint}")
 
-    if repeating := recreate_import_if_lost(role, imported, assigned, marks, seen):
+    if repeating := recreate_import_if_lost(role, role_import, assignment_body, marks, observed):
         states = [repeating]
     elif role.phase is Phase.REFUSED:
         # Do not write the RoleAssignment, because an import that the order does not own could resolve to any role.
         states = [role]
     else:
         states = [role, assignment]
-    name = imported["spec"]["import"]["filter"]["name"]
+    name = role_import["spec"]["import"]["filter"]["name"]
     return [replace(state, message=f"Role {name!r}: {state.message}") for state in states]
 
 
 def recreate_import_if_lost(
-    state: ChildState, imported: Body, assigned: Body, marks: OwnershipMarks, seen: Observed
+    state: ChildState, role_import: Body, assignment_body: Body, marks: OwnershipMarks, observed: Observed
 ) -> ChildState | None:
     """Recreates the import of a resource that was deleted in Keystone, because K-ORC does not search for it again.
 
@@ -58,8 +58,8 @@ def recreate_import_if_lost(
     """
     if state.child is None:
         return None
-    assignment = seen.of(assigned)
-    if assignment is not None and not marks.own(assignment.metadata):
+    assignment = observed.get(assignment_body)
+    if assignment is not None and not marks.owns(assignment.metadata):
         return None
     if state.child.deleting and assignment is None:
         # Do not create the RoleAssignment yet, because it would block the deletion of the import.
@@ -70,7 +70,7 @@ def recreate_import_if_lost(
     # Delete the RoleAssignment first, because K-ORC blocks the deletion of an import that an assignment refers to.
     writes = []
     if assignment is None:
-        writes.append(write(WriteOperation.DELETE, imported))
+        writes.append(write(WriteOperation.DELETE, role_import))
     elif not assignment.deleting:
-        writes.append(write(WriteOperation.DELETE, assigned))
+        writes.append(write(WriteOperation.DELETE, assignment_body))
     return replace(state, message=f"{state.message} (the import will be retried)", writes=tuple(writes))

@@ -37,45 +37,45 @@ def is_retried(child: Child, now: datetime) -> bool:
     return WAKE_UPS.should_continue(child, now, failed_at(child))
 
 
-def plain_wake_up(child: Child, seen: Observed, *, removing: bool) -> tuple[Write, ...]:
+def plain_wake_up(child: Child, observed: Observed, *, is_teardown: bool) -> tuple[Write, ...]:
     """Returns the write that wakes K-ORC on a failing child, if it is due and cannot undo a change in Keystone.
 
-    `guarded_wake_up` handles the other children. `removing` is True for a deleted order.
+    `guarded_wake_up` handles the other children. `is_teardown` is True for a deleted order.
     """
-    if removing and child.status.id:
+    if is_teardown and child.status.id:
         # Retry without a drift check during a teardown. Nothing else retries this child, and the search for other
         # endpoints needs its Service to be Available.
-        return _wake_up_if_due(child, seen)
+        return _wake_up_if_due(child, observed)
     if _needs_guard(child):
         return ()
-    return _wake_up_if_due(child, seen)
+    return _wake_up_if_due(child, observed)
 
 
-def guarded_wake_up(child: Child, seen: Observed) -> tuple[Write, ...]:
+def guarded_wake_up(child: Child, observed: Observed) -> tuple[Write, ...]:
     """Returns the write that wakes K-ORC on a failing managed User, Project, Service or Endpoint, if it is due.
 
     It could undo an administrator's change, so the caller has to check Keystone first
     (`workflows.keystone.provision.updates`).
     """
-    return _wake_up_if_due(child, seen) if _needs_guard(child) else ()
+    return _wake_up_if_due(child, observed) if _needs_guard(child) else ()
 
 
 def _needs_guard(child: Child) -> bool:
     return child.kind in adoption.UPDATED and "resource" in child.spec and not child.deleting
 
 
-def _wake_up_if_due(child: Child, seen: Observed) -> tuple[Write, ...]:
-    if _admin_is_accepted_again(child, seen):
-        return (wake(child, seen.now),)
-    return wake_if_due(child, seen, failed_at(child))
+def _wake_up_if_due(child: Child, observed: Observed) -> tuple[Write, ...]:
+    if _admin_is_accepted_again(child, observed):
+        return (wake(child, observed.now),)
+    return wake_if_due(child, observed, failed_at(child))
 
 
-def _admin_is_accepted_again(child: Child, seen: Observed) -> bool:
+def _admin_is_accepted_again(child: Child, observed: Observed) -> bool:
     """True if Keystone refused the plane's admin at the last attempt on this child, and has accepted it since."""
-    if seen.admin_since is None:
+    if observed.admin_ready_since is None:
         return False
     if not korc.is_retrying(child) or not korc.is_authentication_rejected(child) or korc.authenticates_as_user(child):
         return False
-    attempts = (korc.reported_at(child), WAKE_UPS.last(child, seen.now))
-    last_attempt = max(filter(None, attempts), default=seen.now)
-    return last_attempt < seen.admin_since <= seen.now
+    attempts = (korc.reported_at(child), WAKE_UPS.last(child, observed.now))
+    last_attempt = max(filter(None, attempts), default=observed.now)
+    return last_attempt < observed.admin_ready_since <= observed.now

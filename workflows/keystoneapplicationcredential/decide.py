@@ -13,7 +13,7 @@ from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicati
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.rotation import CredentialStatus, Lifetime, Schedule
 from workflows.children.controller import Keeps
-from workflows.children.manifests import Manifests, read_requested_generation
+from workflows.children.manifests import ChildManifests, read_requested_generation
 from workflows.children.state import Phase
 from workflows.delivery.secret import delivered_reference, marks_with_delivered_secret
 from workflows.keystone import korc, membership
@@ -94,16 +94,16 @@ def _is_deleting(order: Body) -> bool:
     return bool(order["metadata"].get("deletionTimestamp"))
 
 
-def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | None:
+def _creation_blocker(inputs: StepInput, bound_assignments: Sequence[Body]) -> Verdict | None:
     """Returns the False condition while no new credential may be made, and otherwise None.
 
     A credential may get all of the user's roles. So none is made while the user has a role that the plane no longer
     allows, or while its last role is being deleted.
 
-    bound  the KeystoneRoleAssignments whose role the user has
+    bound_assignments  the KeystoneRoleAssignments whose role the user has
     """
     consent = inputs.admitted_plane.assignment(inputs.ref.namespace, inputs.ref.cluster)
-    for assignment in bound:
+    for assignment in bound_assignments:
         role = assignment["spec"]["role"]
         if consent is None or role not in consent.allowed_roles:
             message = (
@@ -112,7 +112,7 @@ def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | Non
                 " that KeystoneRoleAssignment. If it is the user's last role, first order an allowed one."
             )
             return not_ready(reasons.CREDENTIAL_READY, reasons.ROLE_NOT_ALLOWED, message, REFRESH_SECONDS)
-    if all(map(_is_deleting, bound)):
+    if all(map(_is_deleting, bound_assignments)):
         message = (
             "Cannot create a new credential while the user's last role on the project is being deleted. Delete this"
             " order too, or order another role."
@@ -121,7 +121,9 @@ def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | Non
     return None
 
 
-def password_state(user_order: Body, user_children: Manifests, korc_user: Child | None, now: datetime) -> PasswordState:
+def password_state(
+    user_order: Body, user_children: ChildManifests, korc_user: Child | None, now: datetime
+) -> PasswordState:
     """Returns whether the password in this KeystoneUser's status stays, is due to be replaced, or is being replaced."""
     if _keeps_password(user_order, user_children, korc_user):
         return PasswordState.CURRENT
@@ -137,7 +139,7 @@ def password_state(user_order: Body, user_children: Manifests, korc_user: Child 
     return PasswordState.CURRENT
 
 
-def _keeps_password(user_order: Body, user_children: Manifests, korc_user: Child | None) -> bool:
+def _keeps_password(user_order: Body, user_children: ChildManifests, korc_user: Child | None) -> bool:
     """True if Keystone keeps rejecting the next password, and K-ORC can use the current one now.
 
     A credential waits while its User is not Available, for example because Keystone rejects the admin credential.
@@ -145,7 +147,7 @@ def _keeps_password(user_order: Body, user_children: Manifests, korc_user: Child
     """
     if membership.condition_of(user_order, "UserReady").get("reason") != ROTATION_REFUSED or korc_user is None:
         return False
-    return korc.available(korc_user) and not passwords.is_current_applied(user_children, korc_user)
+    return korc.is_available(korc_user) and not passwords.is_current_applied(user_children, korc_user)
 
 
 def role_grant_times(assignments: Sequence[Body]) -> str:
@@ -159,18 +161,20 @@ def role_grant_times(assignments: Sequence[Body]) -> str:
 
 
 def credential_terms(
-    inputs: StepInput, children: Manifests, member: membership.Membership, assignments: Sequence[Body]
+    inputs: StepInput, children: ChildManifests, member: membership.Membership, assignments: Sequence[Body]
 ) -> CredentialTerms:
     """Describes the application credentials that the order is to have."""
     ref = inputs.ref
     spec = KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
-    bound = membership.granted_assignments(assignments)
+    bound_assignments = membership.granted_assignments(assignments)
     if spec.roles:
         # Count a role until it is actually revoked, because until then Keystone still accepts a new credential with
         # that role.
-        held = [assignment for assignment in bound if not membership.is_role_missing_in_keystone(assignment)]
+        held = [
+            assignment for assignment in bound_assignments if not membership.is_role_missing_in_keystone(assignment)
+        ]
     else:
-        held = [assignment for assignment in bound if not _is_deleting(assignment)]
+        held = [assignment for assignment in bound_assignments if not _is_deleting(assignment)]
     return CredentialTerms(
         children=children,
         title=f"{ref.kind} {ref.key}",
@@ -179,13 +183,13 @@ def credential_terms(
         holder=str(member),
         user_ref=member.user_children.name("user"),
         scope=(member.user.user_id or "", member.project.project_id),
-        delivered=delivered_reference(ref),
+        delivered_secret=delivered_reference(ref),
         schedule=spec.rotation,
-        declared=spec.credential_generation,
+        spec_generation=spec.credential_generation,
         paused=bool(inputs.order.paused),
         roles=frozenset(assignment["status"]["roleID"] for assignment in held),
         role_is_pending=bool(_pending_assignment(assignments)),
-        creation_blocker=_creation_blocker(inputs, bound),
+        creation_blocker=_creation_blocker(inputs, bound_assignments),
         restriction=Restriction(spec.roles, spec.access_rules, inputs.order.generation),
     )
 

@@ -11,7 +11,7 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
 from workflows.children.controller import Keeps
-from workflows.children.manifests import Manifests, default_ownership_marks
+from workflows.children.manifests import ChildManifests, default_ownership_marks
 from workflows.children.removal import decide_removal
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup
@@ -35,7 +35,7 @@ CHILDREN = (ENDPOINTS, SERVICES, REGIONS, *PROOFS)
 _PLAIN = "-plain"
 SUFFIXES = EndpointSuffixes(plain=f"endpoint-{{}}{_PLAIN}", regional="endpoint-{}")
 _REASONS = reasons_by_phase(
-    error=reasons.ERROR, collision=reasons.COLLISION, failed=reasons.FAILED, waiting=reasons.WAITING
+    error=reasons.ERROR, collision=reasons.COLLISION, failed_reason=reasons.FAILED, waiting_reason=reasons.WAITING
 ) | {Phase.READY: reasons.REGISTERED}
 
 
@@ -43,12 +43,12 @@ _REASONS = reasons_by_phase(
 class EntryOrder:
     """The input of `decide`.
 
-    exclusive  the service type, which no other service may have. None if the platform team shares that type
+    exclusive_type  the service type, which no other service may have. None if the platform team shares that type
     """
 
     ref: OrderRef
     entry: CatalogManifests
-    exclusive: ServiceType | None
+    exclusive_type: ServiceType | None
 
 
 marks = partial(default_ownership_marks, "catalogentry")
@@ -72,7 +72,7 @@ def expected_children_filter(ref: OrderRef, order: ObservedOrder) -> Keeps:
 def reported_claim(ref: OrderRef, order: ObservedOrder, _plane: ControlPlane | None) -> str:
     """Returns the name of the Lease that claims the order's service type and name."""
     spec = KeystoneCatalogEntrySpec.model_validate(order.spec)
-    return claim_name(order.plane_key, "Service", spec.service_type, spec.service_name or ref.name, exact=True)
+    return claim_name(order.plane_key, "Service", spec.service_type, spec.service_name or ref.name, case_sensitive=True)
 
 
 def check_catalog_allowed(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.GateFailure | None:
@@ -91,32 +91,34 @@ def check_catalog_allowed(order: OrderRef, plane_key: str, plane: ControlPlane |
     )
 
 
-def decide(order: EntryOrder, seen: Observed) -> Decision:
+def decide(order: EntryOrder, observed: Observed) -> Decision:
     """Returns the order's condition, status and next writes."""
     entry = order.entry
     children = entry.children
-    service = _decide_service(order, seen)
-    type_check = _recheck_service_type(order, seen)
-    states = [service, *catalog.decide_endpoints(entry, service, seen, type_check)]
+    service = _decide_service(order, observed)
+    type_check = _recheck_service_type(order, observed)
+    states = [service, *catalog.decide_endpoints(entry, service, observed, type_check)]
 
-    unknown_children = unmanaged_children.unknown_children(children.marks, seen, partial(_is_supported_child, children))
-    staying = catalog.kept_endpoints(entry, seen) | {child.metadata.name for child in unknown_children}
-    swept = decide_removal((ENDPOINTS,), children.marks, children.plane, seen, lambda name: name in staying)
+    unknown_children = unmanaged_children.unknown_children(
+        children.marks, observed, partial(_is_supported_child, children)
+    )
+    staying = catalog.kept_endpoints(entry, observed) | {child.metadata.name for child in unknown_children}
+    removal = decide_removal((ENDPOINTS,), children.marks, children.plane, observed, lambda name: name in staying)
 
-    decision = catalog.decide_condition(entry, states, swept, seen, reasons.CATALOG_READY, _REASONS)
-    fields = _status_fields(entry, seen)
+    decision = catalog.decide_condition(entry, states, removal, observed, reasons.CATALOG_READY, _REASONS)
+    fields = _status_fields(entry, observed)
     if decision.verdict.status:
         fields["serviceName"] = entry.name
     decision = replace(
-        decision, writes=(*decision.writes, *_delete_finished_probes(order, states, seen)), fields=fields
+        decision, writes=(*decision.writes, *_delete_finished_probes(order, states, observed)), fields=fields
     )
     on_unknown_children = unmanaged_children.describe(unmanaged_children.mentions(unknown_children))
     return unmanaged_children.with_remarks(
-        decision, on_unknown_children, catalog.describe_regionless_endpoints(entry, seen)
+        decision, on_unknown_children, catalog.describe_regionless_endpoints(entry, observed)
     )
 
 
-def _is_supported_child(children: Manifests, child: Child) -> bool:
+def _is_supported_child(children: ChildManifests, child: Child) -> bool:
     """True if a KeystoneCatalogEntry with some spec would create a child of this name."""
     suffix = child.metadata.name.removeprefix(children.marks.prefix)
     if suffix in ("service", "region") or suffix.endswith(lookup.PROBE):
@@ -125,11 +127,11 @@ def _is_supported_child(children: Manifests, child: Child) -> bool:
     return is_of_own_service and bool(re.fullmatch(f"endpoint-(public|internal|admin)({_PLAIN})?", suffix))
 
 
-def _decide_service(order: EntryOrder, seen: Observed) -> ChildState:
+def _decide_service(order: EntryOrder, observed: Observed) -> ChildState:
     """Returns the state of the Service, which is created only once its type and its name are free."""
     # Check for collisions only before creation. An existing Service keeps its name and type even if they are reserved
     # or taken later.
-    is_new = seen.of(order.entry.service) is None
+    is_new = observed.get(order.entry.service) is None
     # A second service of this name would make `openstack service show keystone` fail for every user.
     if is_new and order.entry.name.casefold() == "keystone":
         message = (
@@ -137,51 +139,51 @@ def _decide_service(order: EntryOrder, seen: Observed) -> ChildState:
             " identity service; delete this order and create one with another serviceName."
         )
         return ChildState(phase=Phase.COLLISION, message=message)
-    if is_new and order.exclusive is not None:
-        type_state = service_type.claim_service_type(order.ref, order.exclusive, seen)
+    if is_new and order.exclusive_type is not None:
+        type_state = service_type.claim_service_type(order.ref, order.exclusive_type, observed)
         if not type_state.ready:
             return type_state
-    probed = order.entry.probed(
+    resource = order.entry.managed_resource(
         remedy="An order never takes over an existing service. Create an order with a different serviceName.",
         recreate="Delete this order and create it again.",
     )
-    return provisioning.decide_managed_resource(order.ref, probed, seen)
+    return provisioning.decide_managed_resource(order.ref, resource, observed)
 
 
-def _recheck_service_type(order: EntryOrder, seen: Observed) -> ChildState:
+def _recheck_service_type(order: EntryOrder, observed: Observed) -> ChildState:
     """Checks once more, before the first endpoint is created, that no other service has the order's service type.
 
     The state is READY if none has it, and also if no such check is due.
     """
     entry = order.entry
-    service = entry.own(entry.service, seen)
-    if order.exclusive is None or service is None or endpoints.managed_endpoints(entry.children, seen):
+    service = entry.find_owned(entry.service, observed)
+    if order.exclusive_type is None or service is None or endpoints.managed_endpoints(entry.children, observed):
         return ChildState(phase=Phase.READY)
-    return service_type.check_type_unused(order.exclusive, service.status.id, seen)
+    return service_type.check_type_unused(order.exclusive_type, service.status.id, observed)
 
 
-def _delete_finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Observed) -> list[Write]:
+def _delete_finished_probes(order: EntryOrder, states: Sequence[ChildState], observed: Observed) -> list[Write]:
     """Deletes the probes for the service type, once the Service exists and no check is open."""
     children = order.entry.children
     unsettled = any(state.phase in (Phase.REFUSED, Phase.COLLISION, Phase.PROBING) for state in states)
-    if unsettled or seen.of(order.entry.service) is None:
+    if unsettled or observed.get(order.entry.service) is None:
         return []
     deletions = []
-    for child in seen.children.values():
+    for child in observed.children.values():
         name = child.metadata.name
         is_probe = name.startswith(children.name(service_type.STEM)) and name.endswith(lookup.PROBE)
-        if is_probe and children.marks.own(child.metadata) and not child.deleting:
+        if is_probe and children.marks.owns(child.metadata) and not child.deleting:
             deletions.append(write(WriteOperation.DELETE, reference_to(child)))
     return deletions
 
 
-def _status_fields(entry: CatalogManifests, seen: Observed) -> dict[str, object]:
+def _status_fields(catalog: CatalogManifests, observed: Observed) -> dict[str, object]:
     """Returns the status fields with the Keystone ids of the service and of its endpoints."""
     rows = []
-    for declared in entry.endpoints:
-        row: dict[str, str] = {"interface": declared.interface}
-        if endpoint_id := entry.endpoint_id(declared, seen):
+    for endpoint in catalog.endpoints:
+        row: dict[str, str] = {"interface": endpoint.interface}
+        if endpoint_id := catalog.endpoint_id(endpoint, observed):
             row["id"] = endpoint_id
         rows.append(row)
-    service_id = adoption.reported_id(entry.own(entry.service, seen), entry.service, seen.ids)
+    service_id = adoption.reported_id(catalog.find_owned(catalog.service, observed), catalog.service, observed.ids)
     return {"serviceID": service_id or None, "endpoints": rows or None}

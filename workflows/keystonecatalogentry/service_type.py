@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from workflows.api.child import Child
 from workflows.api.controlplane import PLANE_TYPES
 from workflows.api.kinds import KORC_SERVICE
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup
 from workflows.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
@@ -35,12 +35,12 @@ _REMEDY = "Order a different service type, or ask the platform team to allow sha
 class ServiceType:
     """Builds the probes for a service type, and the name of its claim.
 
-    declared  the type as the order spells it, such as `volumev3`
-    names     its official name, such as `block-storage`, and then its aliases
+    type   the type as the order spells it, such as `volumev3`
+    names  its official name, such as `block-storage`, and then its aliases
     """
 
-    children: Manifests
-    declared: str
+    children: ChildManifests
+    type: str
     names: tuple[str, ...]
 
     @property
@@ -58,27 +58,27 @@ class ServiceType:
         return lookup.proof_for(name, KORC_SERVICE, self.children.marks, plane, plane.cred_ref)
 
 
-def claim_service_type(order: OrderRef, type_: ServiceType, seen: Observed) -> ChildState:
+def claim_service_type(order: OrderRef, type_: ServiceType, observed: Observed) -> ChildState:
     """Looks the type up and claims it, before the Service is created. The state is READY once both are done."""
     plane = type_.children.plane
     if type_.names[0] in PLANE_TYPES:
-        message = f"ControlPlane {plane.key} reserves the service type {type_.declared!r} for itself. {_REMEDY}"
+        message = f"ControlPlane {plane.key} reserves the service type {type_.type!r} for itself. {_REMEDY}"
         return ChildState(phase=Phase.COLLISION, message=message)
-    unused = check_type_unused(type_, "", seen)
+    unused = check_type_unused(type_, "", observed)
     if not unused.ready:
         return unused
-    holder = seen.claims.get(type_.claim)
+    holder = observed.claims.get(type_.claim)
     if holder is None:
         claim = acquire_claim(plane.namespace, type_.claim, "servicetype")
         return ChildState(phase=Phase.WAITING, message="Reserving the service type for this order.", writes=(claim,))
     if holder != order.workflow_id:
         lease = f"Lease {plane.namespace}/{type_.claim}"
-        message = f"Another order has claimed the service type {type_.declared!r} or an alias ({lease}). {_REMEDY}"
+        message = f"Another order has claimed the service type {type_.type!r} or an alias ({lease}). {_REMEDY}"
         return ChildState(phase=Phase.COLLISION, message=message)
     return unused
 
 
-def check_type_unused(type_: ServiceType, own_id: str, seen: Observed) -> ChildState:
+def check_type_unused(type_: ServiceType, own_id: str, observed: Observed) -> ChildState:
     """Looks up the type and its aliases. The state is READY if no other service has one of them.
 
     own_id  the id of the order's own service, or empty if it has none yet
@@ -86,22 +86,22 @@ def check_type_unused(type_: ServiceType, own_id: str, seen: Observed) -> ChildS
 
     def is_empty(probe: Child) -> bool:
         """The probe for the type of the order's existing service must find that service. Any other must be empty."""
-        if own_id and korc.import_filter(probe).get("type") == type_.declared:
+        if own_id and korc.import_filter(probe).get("type") == type_.type:
             return probe.status.id == own_id
         return korc.import_found_nothing(probe)
 
-    wanted = Lookup(
+    lookup_spec = Lookup(
         probes=[type_.probe(name, own_id) for name in type_.names],
         proof=type_.proof,
         marks=type_.children.marks,
-        message=f"Checking whether the catalog has a service of type {type_.declared!r}",
+        message=f"Checking whether the catalog has a service of type {type_.type!r}",
         is_empty=is_empty,
     )
-    match look_up(wanted, seen):
+    match look_up(lookup_spec, observed):
         case LookupPending() as asking:
             return asking.state(Phase.PROBING)
         case ResourceFound(probe):
-            writes = repeat_if_stale(reference_to(probe), probe, seen)
+            writes = repeat_if_stale(reference_to(probe), probe, observed)
             return ChildState(phase=Phase.COLLISION, message=_describe_taken(type_, probe), writes=writes)
         case ResourceGone():
             return ChildState(phase=Phase.READY)
@@ -112,5 +112,5 @@ def _describe_taken(type_: ServiceType, probe: Child) -> str:
     service = probe.status.resource.get("name", "")
     has_real_name = bool(service) and not service.startswith(adoption.INTERIM)
     which = f"the service {service!r}" if has_real_name else "another service"
-    alias = "" if name == type_.declared else f", which clients treat as {type_.declared!r}"
+    alias = "" if name == type_.type else f", which clients treat as {type_.type!r}"
     return f"The catalog already has {which} of type {name!r}{alias}. {_REMEDY}"

@@ -11,11 +11,11 @@ from workflows.keystoneproject import reasons
 from workflows.reconcile.decision import Decision
 
 _REASONS = child.reasons_by_phase(
-    error=reasons.ERROR, collision=reasons.COLLISION, failed=reasons.FAILED, waiting=reasons.WAITING
+    error=reasons.ERROR, collision=reasons.COLLISION, failed_reason=reasons.FAILED, waiting_reason=reasons.WAITING
 )
 
 
-def blocked(plane: ControlPlane, state: ChildState, note: str = "") -> Decision:
+def blocked_project_decision(plane: ControlPlane, state: ChildState, note: str = "") -> Decision:
     """Returns the condition for a child that is not ready, with the child's writes. `note` ends the message."""
     return replace(
         child.blocked_decision(reasons.PROJECT_READY, plane, state, _REASONS, note=note), writes=state.writes

@@ -12,12 +12,12 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
 from workflows.api.plane_spec import AllowedProject
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.keystone import projects
 from workflows.keystone.child import set_deletion_policy
 from workflows.keystone.provision import probing, provisioning
 from workflows.keystoneproject import existing, manifests, reasons
-from workflows.keystoneproject.condition import blocked
+from workflows.keystoneproject.condition import blocked_project_decision
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Observed, mention, reference_to
 from workflows.reconcile.order import OrderRef
@@ -27,11 +27,11 @@ _RETAINS = {"Retain": True, "Delete": False}
 """Whether each `deletionPolicy` keeps the project. Without a policy, the child stays as it is."""
 
 
-def decide(order: OrderRef, spec: KeystoneProjectSpec, plane: ControlPlane, seen: Observed) -> Decision:
+def decide(order: OrderRef, spec: KeystoneProjectSpec, plane: ControlPlane, observed: Observed) -> Decision:
     """Returns the order's condition, status and next writes."""
-    children = Manifests(manifests.marks(order), plane)
-    live = manifests.live_project(children, seen)
-    decision = _decide(order, spec, children, live, seen)
+    children = ChildManifests(manifests.marks(order), plane)
+    live = manifests.live_project(children, observed)
+    decision = _decide(order, spec, children, live, observed)
     if live is not None and live.deleting and spec.keeps_project and projects.deletes_keystone_project(live):
         # Someone else has deleted the Project object, so mark it as retained right away. No drift check is needed,
         # because K-ORC no longer updates the project.
@@ -40,7 +40,7 @@ def decide(order: OrderRef, spec: KeystoneProjectSpec, plane: ControlPlane, seen
 
 
 def _decide(
-    order: OrderRef, spec: KeystoneProjectSpec, children: Manifests, live: Child | None, seen: Observed
+    order: OrderRef, spec: KeystoneProjectSpec, children: ChildManifests, live: Child | None, observed: Observed
 ) -> Decision:
     plane = children.plane
     name = spec.effective_name(order.name)
@@ -48,15 +48,15 @@ def _decide(
         would_be_deleted = live is not None and projects.deletes_keystone_project(live) and not spec.keeps_project
         return Decision(verdict=_reserved_verdict(plane, name, would_be_deleted=would_be_deleted))
     if spec.existing:
-        named = AllowedProject(name=name, domain_name=spec.effective_domain(plane.admin_domain))
-        return existing.decide(order, named, children, seen)
+        spec_project = AllowedProject(name=name, domain_name=spec.effective_domain(plane.admin_domain))
+        return existing.decide(order, spec_project, children, observed)
     if live is not None and projects.is_import(live):
         return Decision(verdict=_imported_verdict(live))
 
-    state = provisioning.decide_managed_resource(order, _managed_project(order, spec, children), seen)
+    state = provisioning.decide_managed_resource(order, _managed_project(order, spec, children), observed)
     if not state.ready or live is None:
         note = f" {_describe_deletion_effect(spec, live)}" if live is not None and spec.deletion_policy else ""
-        return blocked(plane, state, note)
+        return blocked_project_decision(plane, state, note)
     message = f"Project {name!r} exists in domain {plane.admin_domain!r}. {_describe_deletion_effect(spec, live)}"
     verdict = Verdict(type=reasons.PROJECT_READY, status=True, reason=reasons.PROVISIONED, message=message)
     status = KeystoneProjectStatus(project_id=live.status.id, project_name=name, domain_name=plane.admin_domain)
@@ -75,7 +75,7 @@ def _describe_deletion_effect(spec: KeystoneProjectSpec, live: Child) -> str:
     return "Deleting this order deletes the project, unless another order is using the project at that time."
 
 
-def _managed_project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) -> probing.ManagedResource:
+def _managed_project(order: OrderRef, spec: KeystoneProjectSpec, children: ChildManifests) -> probing.ManagedResource:
     """Describes the Project, the probe that searches for its name first, and the claim on that name."""
     plane = children.plane
     name = spec.effective_name(order.name)
@@ -90,12 +90,14 @@ def _managed_project(order: OrderRef, spec: KeystoneProjectSpec, children: Manif
         claim=manifests.claim(plane, name),
         marks=children.marks,
         wording=probing.MessageParts(
-            named=f"project {name!r}",
-            where=f"domain {plane.admin_domain!r}",
+            title=f"project {name!r}",
+            scope=f"domain {plane.admin_domain!r}",
             remedy=remedy,
-            if_claimed=f"This order resumes automatically if the other order and its project are deleted. {remedy}",
-            if_renamed=projects.ACCEPT_RENAME,
-            recreate="Delete this order and create it again.",
+            remedy_if_claimed=(
+                f"This order resumes automatically if the other order and its project are deleted. {remedy}"
+            ),
+            remedy_if_renamed=projects.ACCEPT_RENAME,
+            remedy_if_deleted="Delete this order and create it again.",
         ),
         retain=_RETAINS.get(spec.deletion_policy),
     )

@@ -11,7 +11,7 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
-from workflows.children.manifests import Manifests, default_ownership_marks
+from workflows.children.manifests import ChildManifests, default_ownership_marks
 from workflows.declaration.kind import own_claim
 from workflows.keystone import projects
 from workflows.keystone.lookup import with_import_spec
@@ -28,12 +28,12 @@ PROBE = "project-probe"
 DOMAIN = "domain"
 
 
-def live_project(children: Manifests, seen: Observed) -> Child | None:
+def live_project(children: ChildManifests, observed: Observed) -> Child | None:
     """Returns the order's K-ORC Project, managed or imported. A KeystoneRoleAssignment names it as its projectRef."""
-    return children.own(KORC_PROJECT, PROJECT, seen)
+    return children.find_owned(KORC_PROJECT, PROJECT, observed)
 
 
-def project(children: Manifests, name: str, description: str = "") -> Body:
+def project(children: ChildManifests, name: str, description: str = "") -> Body:
     """Returns the managed K-ORC Project. It never has `onDelete`, which an earlier release would drop again."""
     resource = {"name": name, "domainRef": children.plane.domain_handle}
     if description:
@@ -41,28 +41,28 @@ def project(children: Manifests, name: str, description: str = "") -> Body:
     return managed_manifest(children, KORC_PROJECT, PROJECT, resource)
 
 
-def probe(children: Manifests, name: str) -> Body:
+def probe(children: ChildManifests, name: str) -> Body:
     """Returns the import that checks whether the project exists already."""
     return import_manifest(children, KORC_PROJECT, PROBE, {"name": name, "domainRef": children.plane.domain_handle})
 
 
-def imported_project(children: Manifests, project_id: str) -> Body:
+def imported_project(children: ChildManifests, project_id: str) -> Body:
     """Returns the K-ORC Project that uses an existing project."""
     return _import_by_id(children, PROJECT, project_id)
 
 
-def probe_by_id(children: Manifests, project_id: str) -> Body:
+def probe_by_id(children: ChildManifests, project_id: str) -> Body:
     """Returns the import that reads an existing project before the order uses it."""
     return _import_by_id(children, PROBE, project_id)
 
 
-def _import_by_id(children: Manifests, suffix: str, project_id: str) -> Body:
+def _import_by_id(children: ChildManifests, suffix: str, project_id: str) -> Body:
     body = children.child(KORC_PROJECT, suffix)
     body["metadata"]["labels"][projects.IMPORTS] = project_id
     return with_import_spec(body, children.plane.cred_ref, {"id": project_id})
 
 
-def domain(children: Manifests, name: str) -> Body:
+def domain(children: ChildManifests, name: str) -> Body:
     """Returns the import of an existing project's domain."""
     return import_manifest(children, KORC_DOMAIN, DOMAIN, {"name": name})
 

@@ -22,7 +22,7 @@ from workflows.api.meta import Model
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.plane_spec import QuotaValues, describe_quotas
 from workflows.api.replay import replayed
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.keystone import projects
 from workflows.keystone.membership import condition_of
 from workflows.keystoneproject import manifests, reasons
@@ -82,7 +82,7 @@ class _Problem(NamedTuple):
 
 
 @replayed
-def wanted(inputs: StepInput) -> QuotaValues:
+def desired_quotas(inputs: StepInput) -> QuotaValues:
     """Returns the quotas of the order's namespace assignment. They never apply to an existing project."""
     if inputs.plane is None or inputs.order.spec.get("existing"):
         return {}
@@ -90,18 +90,18 @@ def wanted(inputs: StepInput) -> QuotaValues:
     return entry.quotas.by_service if entry else {}
 
 
-def provisioned_project(inputs: StepInput, children: Manifests, seen: Observed) -> Child | None:
+def provisioned_project(inputs: StepInput, children: ChildManifests, observed: Observed) -> Child | None:
     """Returns the order's K-ORC Project, if it still manages the project that the previous step has reported."""
-    live = manifests.live_project(children, seen)
+    live = manifests.live_project(children, observed)
     if live is None or live.deleting or projects.is_import(live):
         return None
     reported_id = KeystoneProjectStatus.read(inputs.order.status).project_id
     return live if reported_id and live.status.id == reported_id else None
 
 
-def decide_without_quotas(children: Manifests, verdict: Verdict, seen: Observed) -> Decision:
+def decide_without_quotas(children: ChildManifests, verdict: Verdict, observed: Observed) -> Decision:
     """Returns the write that removes the record, so that quotas which are added again later are sent again."""
-    project = manifests.live_project(children, seen)
+    project = manifests.live_project(children, observed)
     return Decision(verdict=verdict, writes=_record_writes(project, {}) if project else ())
 
 
@@ -122,22 +122,22 @@ class QuotaPlan:
     urls         the URL of each service that has such values, unless the ControlPlane lacks it
     """
 
-    def __init__(self, inputs: StepInput, children: Manifests, project: Child) -> None:
+    def __init__(self, inputs: StepInput, children: ChildManifests, project: Child) -> None:
         self._inputs = inputs
         self._children = children
-        self._wanted = wanted(inputs)
+        self._wanted = desired_quotas(inputs)
         self._recorded = _recorded_quotas(project)
         self.project_id = project.status.id
         self.unconfirmed: QuotaValues = {}
         for service, limits in self._wanted.items():
-            if differing := _differing(limits, self._recorded.get(service, {})):
+            if differing := _differing_limits(limits, self._recorded.get(service, {})):
                 self.unconfirmed[service] = differing
         endpoints = children.plane.spec.quota_endpoints
         self.urls: dict[str, str] = {service: url for service, url in endpoints if url and service in self.unconfirmed}
 
-    def decide(self, responses: Mapping[str, Response], seen: Observed) -> Decision:
+    def decide(self, responses: Mapping[str, Response], observed: Observed) -> Decision:
         """Returns the condition, and the write that updates the record. A service without a response got no request."""
-        project = provisioned_project(self._inputs, self._children, seen)
+        project = provisioned_project(self._inputs, self._children, observed)
         if project is None:
             return Decision(verdict=WAITING)
         confirmed = {}
@@ -145,7 +145,7 @@ class QuotaPlan:
             if limits := self._confirmed_limits(service, responses.get(service, _NOT_SENT)):
                 confirmed[service] = limits
         problems = [self._problem(service, responses.get(service, _NOT_SENT)) for service in self.unconfirmed]
-        verdict = self._verdict([problem for problem in problems if problem], seen.now, has_tried=bool(responses))
+        verdict = self._verdict([problem for problem in problems if problem], observed.now, has_tried=bool(responses))
         return Decision(verdict=verdict, writes=_record_writes(project, confirmed), fields={FIELD: confirmed or None})
 
     def _confirmed_limits(self, service: str, response: Response) -> dict[str, int]:
@@ -161,7 +161,7 @@ class QuotaPlan:
 
     def _problem(self, service: str, response: Response) -> _Problem | None:
         name = _NAMES[service]
-        limits = _differing(self.unconfirmed[service], response.limits)
+        limits = _differing_limits(self.unconfirmed[service], response.limits)
         if not limits:
             return None
         listed = describe_quotas({service: limits})
@@ -222,5 +222,5 @@ def _recorded_quotas(project: Child) -> QuotaValues:
     return record.quotas if record.project_id == project.status.id else {}
 
 
-def _differing(limits: Mapping[str, int], others: Mapping[str, Any]) -> dict[str, int]:
+def _differing_limits(limits: Mapping[str, int], others: Mapping[str, Any]) -> dict[str, int]:
     return {key: value for key, value in limits.items() if others.get(key) != value}

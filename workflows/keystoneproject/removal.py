@@ -23,19 +23,19 @@ from workflows.reconcile.payloads import StepInput
 CHILDREN = (PROJECTS, *PROOFS)
 
 
-def decide(inputs: StepInput, marks: OwnershipMarks, seen: Observed) -> RemovalDecision:
+def decide(inputs: StepInput, marks: OwnershipMarks, observed: Observed) -> RemovalDecision:
     """Returns the next writes of the removal, and what it still waits for."""
-    for child in seen.of_kind(KORC_PROJECT):
-        if not marks.own(child.metadata) or projects.is_import(child):
+    for child in observed.of_kind(KORC_PROJECT):
+        if not marks.owns(child.metadata) or projects.is_import(child):
             continue
-        if writes := _apply_deletion_policy(inputs, child, seen):
+        if writes := _apply_deletion_policy(inputs, child, observed):
             return RemovalDecision(
-                writes=writes, left=(f"{mention(reference_to(child))} to be updated with the deletion policy",)
+                writes=writes, remaining=(f"{mention(reference_to(child))} to be updated with the deletion policy",)
             )
-    return decide_removal(CHILDREN, marks, inputs.plane, seen, since=inputs.order.deleted)
+    return decide_removal(CHILDREN, marks, inputs.plane, observed, since=inputs.order.deleted)
 
 
-def _apply_deletion_policy(inputs: StepInput, child: Child, seen: Observed) -> tuple[Write, ...]:
+def _apply_deletion_policy(inputs: StepInput, child: Child, observed: Observed) -> tuple[Write, ...]:
     """Returns the writes that make the child's deletion do what the spec asks for."""
     spec = KeystoneProjectSpec.model_validate(inputs.order.spec)
     if not projects.is_retained(child):
@@ -46,6 +46,6 @@ def _apply_deletion_policy(inputs: StepInput, child: Child, seen: Observed) -> t
         # The teardown has already detached the project to keep it in Keystone, so do not reverse that.
         return ()
     is_this_orders = adoption.name_of(child) == spec.effective_name(inputs.ref.name)
-    if not is_this_orders or not adoption.is_safe_to_delete(child, seen.ids) or projects.importers(child, seen):
+    if not is_this_orders or not adoption.is_safe_to_delete(child, observed.ids) or projects.importers(child, observed):
         return ()
     return (set_deletion_policy(child, retain=False),)

@@ -21,7 +21,7 @@ from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE_ASSIGNMENT, LEASE
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.children.removal import RemovalDecision
 from workflows.keystone import korc
 from workflows.keystone.child import detach, detach_without_login
@@ -40,60 +40,64 @@ _LEFT = "stopped managing a role assignment: another order owns it, so it is kep
 # -- the grant --------------------------------------------------------------------------------------------------------
 
 
-def assignment_of(children: Manifests, seen: Observed) -> Child | None:
-    return children.own(KORC_ROLE_ASSIGNMENT, "assignment", seen)
+def assignment_of(children: ChildManifests, observed: Observed) -> Child | None:
+    return children.find_owned(KORC_ROLE_ASSIGNMENT, "assignment", observed)
 
 
-def resolved_grant(joined: list[Body], seen: Observed) -> Grant | None:
+def resolved_grant(referenced_children: list[Body], observed: Observed) -> Grant | None:
     """Returns the grant that the objects for a role, an actor and a project stand for, once each has its id."""
-    ids = [live.status.id for live in map(seen.of, joined) if live is not None and live.status.id]
+    ids = [live.status.id for live in map(observed.get, referenced_children) if live is not None and live.status.id]
     match ids:
         case [role, actor, project]:
-            return Grant(role, actor, project, to_group=any(body["kind"] == KORC_KEYSTONE_GROUP for body in joined))
+            return Grant(
+                role, actor, project, to_group=any(body["kind"] == KORC_KEYSTONE_GROUP for body in referenced_children)
+            )
         case _:
             return None
 
 
-def currently_referenced_objects(children: Manifests, seen: Observed) -> list[Body]:
+def currently_referenced_objects(children: ChildManifests, observed: Observed) -> list[Body]:
     """Returns the objects that the order's RoleAssignment refers to, or its revocation once that child is gone."""
-    if assignment := assignment_of(children, seen):
+    if assignment := assignment_of(children, observed):
         return revocation.referenced_objects(korc.declared_resource(assignment), children.plane.namespace)
-    return [body for revoking in revocation.revocations(children.marks, seen) for body in revoking.joined]
+    return [
+        body for revoking in revocation.revocations(children.marks, observed) for body in revoking.referenced_children
+    ]
 
 
-def current_grant(children: Manifests, seen: Observed) -> Grant | None:
+def current_grant(children: ChildManifests, observed: Observed) -> Grant | None:
     """Returns the grant that the order's children keep or are revoking. None without such children, or without ids."""
-    assignment = assignment_of(children, seen)
+    assignment = assignment_of(children, observed)
     reported = reported_grant(assignment) if assignment else None
-    return reported or resolved_grant(currently_referenced_objects(children, seen), seen)
+    return reported or resolved_grant(currently_referenced_objects(children, observed), observed)
 
 
 # -- the Lease --------------------------------------------------------------------------------------------------------
 
 
-def lease(children: Manifests, grant: Grant) -> dict[str, Any]:
+def lease(children: ChildManifests, grant: Grant) -> dict[str, Any]:
     """Identifies the grant's Lease. Its name omits the plane's, which a lockout cannot tell from the children."""
-    name = claim_name("", KORC_ROLE_ASSIGNMENT.kind, grant.project, f"{grant.actor}/{grant.role}", exact=True)
+    name = claim_name("", KORC_ROLE_ASSIGNMENT.kind, grant.project, f"{grant.actor}/{grant.role}", case_sensitive=True)
     return reference(LEASE, children.plane.namespace, name)
 
 
-def own_leases(children: Manifests, seen: Observed) -> list[Child]:
-    claims = (live for live in seen.of_kind(LEASE) if live.metadata.labels.get(CLAIMS) == GRANT)
+def own_leases(children: ChildManifests, observed: Observed) -> list[Child]:
+    claims = (live for live in observed.of_kind(LEASE) if live.metadata.labels.get(CLAIMS) == GRANT)
     return [live for live in claims if _is_own(live, children)]
 
 
-def _is_own(live: Child, children: Manifests) -> bool:
+def _is_own(live: Child, children: ChildManifests) -> bool:
     # Check the namespace too: in another ControlPlane's namespace, the same labels belong to an earlier order with this
     # name.
-    return live.metadata.namespace == children.plane.namespace and children.marks.own(live.metadata)
+    return live.metadata.namespace == children.plane.namespace and children.marks.owns(live.metadata)
 
 
-def foreign_lease(children: Manifests, grant: Grant | None, seen: Observed) -> Child | None:
+def foreign_lease(children: ChildManifests, grant: Grant | None, observed: Observed) -> Child | None:
     """Returns the grant's oldest Lease if another order has it."""
     if grant is None:
         return None
     name = lease(children, grant)["metadata"]["name"]
-    leases = [live for live in seen.of_kind(LEASE) if live.metadata.name == name]
+    leases = [live for live in observed.of_kind(LEASE) if live.metadata.name == name]
     if not leases:
         return None
     # Creation timestamps have one-second resolution, so break ties by resourceVersion.
@@ -101,36 +105,36 @@ def foreign_lease(children: Manifests, grant: Grant | None, seen: Observed) -> C
     return None if _is_own(oldest, children) else oldest
 
 
-def acquire_lease(order: OrderRef, children: Manifests, grant: Grant, seen: Observed) -> tuple[Write, ...]:
+def acquire_lease(order: OrderRef, children: ChildManifests, grant: Grant, observed: Observed) -> tuple[Write, ...]:
     """Returns the next write with which the order gets this grant's Lease, and no other. Empty once it has.
 
     The Lease must not be known to be foreign. If it turns out to be, its creation reads it instead.
     """
-    wanted = lease(children, grant)
-    if outdated := release_other_leases(children, grant, seen):
+    desired = lease(children, grant)
+    if outdated := release_other_leases(children, grant, observed):
         return outdated
     spec = {"holderIdentity": order.workflow_id}
-    live = seen.of(wanted)
+    live = observed.get(desired)
     if live is None:
         labels = {**children.marks.labels, CLAIMS: GRANT}
-        meta = {**wanted["metadata"], "labels": labels, "annotations": {GRANT_IDS: str(grant)}}
-        creation = write(WriteOperation.CREATE, {**wanted, "metadata": meta, "spec": spec})
-        return (creation, write(WriteOperation.READ_BESIDE_PLANES, wanted)) if grant.to_group else (creation,)
+        meta = {**desired["metadata"], "labels": labels, "annotations": {GRANT_IDS: str(grant)}}
+        creation = write(WriteOperation.CREATE, {**desired, "metadata": meta, "spec": spec})
+        return (creation, write(WriteOperation.READ_BESIDE_PLANES, desired)) if grant.to_group else (creation,)
     if live.spec.get("holderIdentity") != order.workflow_id:
         # Update the Lease's holder, because the workflow ID changes when the order's cluster is renamed.
-        return (patch(wanted, {"spec": spec}),)
+        return (patch(desired, {"spec": spec}),)
     return ()
 
 
-def release_other_leases(children: Manifests, grant: Grant, seen: Observed) -> tuple[Write, ...]:
+def release_other_leases(children: ChildManifests, grant: Grant, observed: Observed) -> tuple[Write, ...]:
     """Releases the Lease of the order's former grant, after its role, actor or project has got a new id."""
     name = lease(children, grant)["metadata"]["name"]
-    return _delete_leases([live for live in own_leases(children, seen) if live.metadata.name != name])
+    return _delete_leases([live for live in own_leases(children, observed) if live.metadata.name != name])
 
 
-def release_all_leases(children: Manifests, seen: Observed) -> tuple[Write, ...]:
+def release_all_leases(children: ChildManifests, observed: Observed) -> tuple[Write, ...]:
     """Releases the order's Leases, after an order of another plane has come first."""
-    return _delete_leases(own_leases(children, seen))
+    return _delete_leases(own_leases(children, observed))
 
 
 def _delete_leases(leases: list[Child]) -> tuple[Write, ...]:
@@ -140,58 +144,60 @@ def _delete_leases(leases: list[Child]) -> tuple[Write, ...]:
 # -- leaving a grant --------------------------------------------------------------------------------------------------
 
 
-def detach_from_grant(children: Manifests, seen: Observed) -> tuple[Write, ...]:
+def detach_from_grant(children: ChildManifests, observed: Observed) -> tuple[Write, ...]:
     """Returns the writes after which a removal of the order's children leaves the grant in Keystone."""
     writes = []
-    for child in seen.of_kind(KORC_ROLE_ASSIGNMENT):
-        if not children.marks.sweeps(child.kind, child.metadata) or adoption.keeps_resource_on_delete(child):
+    for child in observed.of_kind(KORC_ROLE_ASSIGNMENT):
+        if not children.marks.may_sweep(child.kind, child.metadata) or adoption.keeps_resource_on_delete(child):
             continue
         # Invalidate the child's `cloudCredentialsRef` while detaching it. Otherwise, K-ORC would grant the role again,
         # even if the owning order has just revoked it.
         writes.append(detach(child) if child.deleting else detach_without_login(child, _LEFT))
-    for revoking in revocation.revocations(children.marks, seen):
+    for revoking in revocation.revocations(children.marks, observed):
         writes.append(write(WriteOperation.DELETE, revoking.child(PROBE)))
     return tuple(writes)
 
 
 def decide_before_removal(
-    order: OrderRef, children: Manifests, seen: Observed, *, spare: bool = False
+    order: OrderRef, children: ChildManifests, observed: Observed, *, keep_grant: bool = False
 ) -> RemovalDecision:
     """Makes sure that removing the order's children revokes only its own grant. Nothing is left once that is so.
 
     It also releases the Lease as soon as the grant is proved gone.
 
-    spare  the grant stays, because another order has it without a Lease
+    keep_grant  the grant stays, because another order has it without a Lease
     """
-    assignment = assignment_of(children, seen)
-    held = own_leases(children, seen)
-    grant = current_grant(children, seen)
-    is_revoked = assignment is None and not revocation.revocations(children.marks, seen)
+    assignment = assignment_of(children, observed)
+    held = own_leases(children, observed)
+    grant = current_grant(children, observed)
+    is_revoked = assignment is None and not revocation.revocations(children.marks, observed)
     is_detached = assignment is not None and adoption.keeps_resource_on_delete(assignment)
 
     if is_revoked:
         writes = _delete_leases(held)
-    elif spare or is_detached or foreign_lease(children, grant, seen):
-        writes = (*detach_from_grant(children, seen), *_delete_leases(held))
-    elif grant is not None and (former := _former_project(grant, children, seen)):
+    elif keep_grant or is_detached or foreign_lease(children, grant, observed):
+        writes = (*detach_from_grant(children, observed), *_delete_leases(held))
+    elif grant is not None and (former := _former_project(grant, children, observed)):
         # K-ORC revokes the role only on the new project, so make the revocation check the previous project.
         writes = revocation.set_revocation_project(assignment, former) if assignment else ()
     elif grant is not None:
-        writes = acquire_lease(order, children, grant, seen)
+        writes = acquire_lease(order, children, grant, observed)
     elif held:
         writes = ()
     else:
-        return _await_ids(children, seen)
-    return RemovalDecision(writes=writes, left=("ownership of the role assignment to be resolved",) if writes else ())
+        return _await_ids(children, observed)
+    return RemovalDecision(
+        writes=writes, remaining=("ownership of the role assignment to be resolved",) if writes else ()
+    )
 
 
-def _former_project(grant: Grant, children: Manifests, seen: Observed) -> str:
+def _former_project(grant: Grant, children: ChildManifests, observed: Observed) -> str:
     """Returns the id of the project on which the order first granted the role, if K-ORC has replaced that project.
 
     K-ORC does so after a restore if the project was renamed. `grant` then has the new id, and the order's Lease still
     has the former id. The result is empty otherwise.
     """
-    for own in own_leases(children, seen):
+    for own in own_leases(children, observed):
         claimed = recorded_grant(own, to_group=grant.to_group)
         if claimed is None or claimed.project == grant.project:
             continue
@@ -200,11 +206,11 @@ def _former_project(grant: Grant, children: Manifests, seen: Observed) -> str:
     return ""
 
 
-def _await_ids(children: Manifests, seen: Observed) -> RemovalDecision:
+def _await_ids(children: ChildManifests, observed: Observed) -> RemovalDecision:
     """Waits for the ids of a grant that may be another order's. It does not wait if one of them cannot be found."""
-    joined = [seen.of(body) for body in currently_referenced_objects(children, seen)]
+    joined = [observed.get(body) for body in currently_referenced_objects(children, observed)]
     existing = [live for live in joined if live is not None]
-    if len(existing) < len(joined) or any(confirmation.cannot_resolve(live, seen) for live in existing):
+    if len(existing) < len(joined) or any(confirmation.cannot_resolve(live, observed) for live in existing):
         return RemovalDecision()
     left = (
         f"{mention(reference_to(live))} to be found, because the role assignment may belong to another order"
@@ -212,4 +218,4 @@ def _await_ids(children: Manifests, seen: Observed) -> RemovalDecision:
         for live in existing
         if not live.status.id
     )
-    return RemovalDecision(left=tuple(left))
+    return RemovalDecision(remaining=tuple(left))

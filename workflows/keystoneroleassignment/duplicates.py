@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from workflows.api.kinds import KORC_ROLE_ASSIGNMENT, Kind
 from workflows.api.orders.keystoneroleassignment import KeystoneRoleAssignmentSpec
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.declaration.references import Spec, name_at
 from workflows.keystone import membership
 from workflows.keystone.ids import reported_grant
@@ -33,7 +33,7 @@ def normalized_group_name(spec: Spec) -> str:
     return keystone_name_key(name_at(spec, "group"))
 
 
-def wanted_grant(ref: OrderRef, spec: KeystoneRoleAssignmentSpec) -> dict[Kind, str]:
+def desired_grant(ref: OrderRef, spec: KeystoneRoleAssignmentSpec) -> dict[Kind, str]:
     """Returns who gets the role, so that the watcher can find the orders that may wait for this one's claim.
 
     The claim is on ids, and two orders have different names for them after a rename in Keystone. So the names of the
@@ -69,16 +69,16 @@ def possible_sharers(inputs: StepInput, siblings: Sequence[Body]) -> set[str]:
     return {meta["name"] for meta in metadata if not meta.get("deletionTimestamp")} - {inputs.ref.name}
 
 
-def is_shared(order: OrderRef, children: Manifests, sharers: set[str], seen: Observed) -> bool:
+def is_shared(order: OrderRef, children: ChildManifests, sharers: set[str], observed: Observed) -> bool:
     """True if the assignment of one of these orders keeps the same grant. The teardown then leaves it to that order.
 
     Such an assignment is from an earlier release or a backup, and its order is paused, frozen or not reconciled yet.
     """
-    own = claim.assignment_of(children, seen)
-    grant = claim.current_grant(children, seen)
+    own = claim.assignment_of(children, observed)
+    grant = claim.current_grant(children, observed)
     if own is None or own.deleting or grant is None:
         return False
-    for other in seen.of_kind(KORC_ROLE_ASSIGNMENT):
+    for other in observed.of_kind(KORC_ROLE_ASSIGNMENT):
         owner = order_from_labels(order.kind, other.metadata.labels)
         if owner is None or owner.cluster != order.labelled_cluster or owner.name not in sharers:
             continue

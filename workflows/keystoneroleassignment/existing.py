@@ -9,7 +9,7 @@ from __future__ import annotations
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_ROLE_ASSIGNMENT
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup, projects
 from workflows.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
@@ -44,31 +44,33 @@ def check_project_allowed(order: OrderRef, plane: ControlPlane, project: Child |
     return not_ready(reasons.ASSIGNMENT_READY, reasons.PROJECT_NOT_ALLOWED, message, REFRESH_SECONDS)
 
 
-def check_not_already_granted(assignment: Body, described: str, children: Manifests, seen: Observed) -> ChildState:
+def check_not_already_granted(
+    assignment: Body, description: str, children: ChildManifests, observed: Observed
+) -> ChildState:
     """Returns READY once Keystone is shown to lack the grant that `assignment` would make, and COLLISION if it has it.
 
-    described  the grant, for messages: `role 'member' of group …`
+    description  the grant, for messages: `role 'member' of group …`
     """
     plane = children.plane
     probe = import_manifest(children, KORC_ROLE_ASSIGNMENT, _PROBE, assignment["spec"]["resource"])
     proof = lookup.proof_for(children.name(_PROOF), KORC_ROLE_ASSIGNMENT, children.marks, plane, plane.cred_ref)
-    message = f"Checking whether the {described} is already assigned in Keystone"
-    match look_up(Lookup(probes=[probe], proof=proof, marks=children.marks, message=message), seen):
+    message = f"Checking whether the {description} is already assigned in Keystone"
+    match look_up(Lookup(probes=[probe], proof=proof, marks=children.marks, message=message), observed):
         case LookupPending() as asking:
             return asking.state()
         case ResourceFound(live):
-            repeat = probing.repeat_if_stale(probe, live, seen)
-            return ChildState(phase=Phase.COLLISION, message=_describe_collision(described), writes=repeat)
-        case ResourceGone(proved) if korc.age(proved, seen.now) > 2 * lookup.TRUST:
+            repeat = probing.repeat_if_stale(probe, live, observed)
+            return ChildState(phase=Phase.COLLISION, message=_describe_collision(description), writes=repeat)
+        case ResourceGone(proved) if korc.age(proved, observed.now) > 2 * lookup.TRUST:
             # The result is too old to trust because the reconciliation was interrupted, so repeat the probe.
             return LookupPending(message, (write(WriteOperation.DELETE, probe),)).state()
         case _:
             return ChildState(phase=Phase.READY)
 
 
-def _describe_collision(described: str) -> str:
+def _describe_collision(description: str) -> str:
     return (
-        f"The {described} is already assigned in Keystone, directly or as an inherited role, and no order has granted"
+        f"The {description} is already assigned in Keystone, directly or as an inherited role, and no order has granted"
         " it. The assignment is left unchanged, even if this order is deleted. If the existing assignment is all you"
         " need, delete this order. If an administrator removes the assignment, the order grants the role within"
         " minutes."

@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.plane_spec import Group
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, role_assignment
 from workflows.keystone.child import decide_child
@@ -37,43 +37,43 @@ def group_key(group: Group) -> tuple[str, str]:
     return _without_case(group.name), _without_case(group.domain_name)
 
 
-def decide_group(group: Group, assignment: Body, children: Manifests, seen: Observed) -> ChildState:
+def decide_group(group: Group, assignment: Body, children: ChildManifests, observed: Observed) -> ChildState:
     """Imports the domain and then the group. The assignment must not be written before the state is READY."""
     domain = manifests.domain(children, group)
-    state = decide_child(domain, children.marks, seen)
-    state = role_assignment.recreate_import_if_lost(state, domain, assignment, children.marks, seen) or state
+    state = decide_child(domain, children.marks, observed)
+    state = role_assignment.recreate_import_if_lost(state, domain, assignment, children.marks, observed) or state
     state = _check_imported_name(state, group.domain_name, f"domain {group.domain_name!r}")
     if not state.ready:
         return state
 
     imported = manifests.group(children, group)
-    state = decide_child(imported, children.marks, seen, {"domainID": domain})
-    state = role_assignment.recreate_import_if_lost(state, imported, assignment, children.marks, seen) or state
+    state = decide_child(imported, children.marks, observed, {"domainID": domain})
+    state = role_assignment.recreate_import_if_lost(state, imported, assignment, children.marks, observed) or state
     state = _check_imported_name(state, group.name, str(group))
     if not state.ready or state.child is None:
         return state
 
-    live = seen.of(assignment)
+    live = observed.get(assignment)
     is_gone = live is not None and _NO_SUCH_GROUP in korc.latest_message(live)
-    if is_gone and not korc.was_just_fetched(state.child, seen.now):
+    if is_gone and not korc.was_just_fetched(state.child, observed.now):
         # Recreate the Group import, because K-ORC would keep using the old ID even after the group is created again.
         message = f"The {group} was deleted in Keystone before the role was assigned. Looking up the group again."
         return ChildState(phase=Phase.WAITING, message=message, writes=(write(WriteOperation.DELETE, imported),))
     return state
 
 
-def imports_other_group(group: Group, children: Manifests, seen: Observed) -> bool:
+def imports_other_group(group: Group, children: ChildManifests, observed: Observed) -> bool:
     """True if the order's import of the group, or of its domain, searches for a name other than the ordered one."""
-    for wanted in (manifests.domain(children, group), manifests.group(children, group)):
-        live = seen.of(wanted)
-        if live is not None and children.marks.own(live.metadata):
+    for desired in (manifests.domain(children, group), manifests.group(children, group)):
+        live = observed.get(desired)
+        if live is not None and children.marks.owns(live.metadata):
             searched = korc.import_filter(live).get("name", "")
-            if _without_case(searched) != _without_case(wanted["spec"]["import"]["filter"]["name"]):
+            if _without_case(searched) != _without_case(desired["spec"]["import"]["filter"]["name"]):
                 return True
     return False
 
 
-def _check_imported_name(state: ChildState, name: str, described: str) -> ChildState:
+def _check_imported_name(state: ChildState, name: str, description: str) -> ChildState:
     """Checks the `state` of the import of a group or domain against the ordered `name`. Returns the state to report.
 
     If the import has found nothing, the state gets a clearer message. If the name that it has found differs from `name`
@@ -83,13 +83,14 @@ def _check_imported_name(state: ChildState, name: str, described: str) -> ChildS
         return state
     if korc.import_found_nothing(state.child):
         # Mention both causes, because K-ORC reports a failed search as an empty result.
-        message = f"Keystone has no {described}, or the lookup failed. The order resumes once it is found."
+        message = f"Keystone has no {description}, or the lookup failed. The order resumes once it is found."
         return replace(state, message=message)
     reported_name = state.child.status.resource.get("name", "")
     if state.ready and _without_case(reported_name) != _without_case(name):
         message = (
-            f"The Keystone lookup for the {described} returned a different name, {reported_name!r}. Delete this order."
-            " If that is the one you mean, ask the platform team to allow that exact name, and use it in a new order."
+            f"The Keystone lookup for the {description} returned a different name, {reported_name!r}. Delete this"
+            " order. If that is the one you mean, ask the platform team to allow that exact name, and use it in a new"
+            " order."
         )
         return replace(state, phase=Phase.COLLISION, message=message)
     return state

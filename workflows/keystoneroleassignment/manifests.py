@@ -13,7 +13,7 @@ from workflows.api.kinds import (
     KORC_USER,
 )
 from workflows.api.plane_spec import Group
-from workflows.children.manifests import Manifests, default_ownership_marks
+from workflows.children.manifests import ChildManifests, default_ownership_marks
 from workflows.keystone.manifests import import_manifest, managed_manifest
 from workflows.keystone.membership import GroupMembership, Membership
 from workflows.reconcile.observed import Body
@@ -21,28 +21,28 @@ from workflows.reconcile.observed import Body
 marks = partial(default_ownership_marks, "roleassignment")
 
 
-def role(children: Manifests, name: str) -> Body:
+def role(children: ChildManifests, name: str) -> Body:
     return import_manifest(children, KORC_ROLE, "role", {"name": name})
 
 
-def domain(children: Manifests, named: Group) -> Body:
-    return import_manifest(children, KORC_DOMAIN, "domain", {"name": named.domain_name})
+def domain(children: ChildManifests, group_spec: Group) -> Body:
+    return import_manifest(children, KORC_DOMAIN, "domain", {"name": group_spec.domain_name})
 
 
-def group(children: Manifests, named: Group) -> Body:
+def group(children: ChildManifests, group_spec: Group) -> Body:
     return import_manifest(
-        children, KORC_KEYSTONE_GROUP, "group", {"name": named.name, "domainRef": children.name("domain")}
+        children, KORC_KEYSTONE_GROUP, "group", {"name": group_spec.name, "domainRef": children.name("domain")}
     )
 
 
-def assignment(children: Manifests, membership: Membership | GroupMembership) -> Body:
+def assignment(children: ChildManifests, membership: Membership | GroupMembership) -> Body:
     """Returns the manifest of the RoleAssignment, which refers to the role, the user or group, and the project."""
     references = assignment_references(children, membership)
     resource = {f"{field.removesuffix('ID')}Ref": body["metadata"]["name"] for field, body in references.items()}
     return managed_manifest(children, KORC_ROLE_ASSIGNMENT, "assignment", resource)
 
 
-def assignment_references(children: Manifests, membership: Membership | GroupMembership) -> dict[str, Body]:
+def assignment_references(children: ChildManifests, membership: Membership | GroupMembership) -> dict[str, Body]:
     """Returns the objects that the assignment refers to, by the field of its status that has their id."""
     if isinstance(membership, GroupMembership):
         actor = {"groupID": children.child(KORC_KEYSTONE_GROUP, "group")}

@@ -20,33 +20,35 @@ class BlockCondition:
     type: str
     waiting: str
 
-    def while_sweeping(self, sweep: RemovalDecision) -> Decision | None:
+    def while_sweeping(self, removal: RemovalDecision) -> Decision | None:
         """Returns the False condition while children that the spec no longer declares are being removed, or None."""
-        if not sweep.left:
+        if not removal.remaining:
             return None
         message = (
-            f"Removing resources that are no longer in the order's spec ({len(sweep.left)} remaining). Waiting for"
-            f" {sweep.left[0]}"
+            f"Removing resources that are no longer in the order's spec ({len(removal.remaining)} remaining). Waiting"
+            f" for {removal.remaining[0]}"
         )
-        return self._wait(message, sweep)
+        return self._wait(message, removal)
 
-    def while_replacing(self, sweep: RemovalDecision, former: str, status: dict[str, Any]) -> Decision:
+    def while_replacing(self, removal: RemovalDecision, former_children: str, status: dict[str, Any]) -> Decision:
         """Returns the False condition while the children of an earlier spec, which had other names, are removed.
 
-        former  names those children in the message
-        status  the block's status meanwhile
+        former_children  names those children in the message
+        status           the block's status meanwhile
         """
-        left = ". Also waiting for ".join(sweep.left) or "the operator to read the order's objects"
-        message = f"The order previously declared {former}, which must be removed first. Waiting for {left}"
-        return replace(self._wait(message, sweep), fields={self.field: status})
+        left = ". Also waiting for ".join(removal.remaining) or "the operator to read the order's objects"
+        message = f"The order previously declared {former_children}, which must be removed first. Waiting for {left}"
+        return replace(self._wait(message, removal), fields={self.field: status})
 
-    def when_undeclared(self, sweep: RemovalDecision) -> Decision:
+    def when_undeclared(self, removal: RemovalDecision) -> Decision:
         """Removes the status of a block that the spec lacks. Its condition is True once its children are gone."""
-        decision = self.while_sweeping(sweep) or Decision(verdict=undeclared_block_verdict(self.field))
+        decision = self.while_sweeping(removal) or Decision(verdict=undeclared_block_verdict(self.field))
         return replace(decision, fields={self.field: None})
 
-    def _wait(self, message: str, sweep: RemovalDecision) -> Decision:
-        return Decision(verdict=not_ready(self.type, self.waiting, message), writes=sweep.writes, linger=sweep.linger)
+    def _wait(self, message: str, removal: RemovalDecision) -> Decision:
+        return Decision(
+            verdict=not_ready(self.type, self.waiting, message), writes=removal.writes, linger=removal.linger
+        )
 
 
 CATALOG_CONDITION = BlockCondition("catalog", reasons.CATALOG_READY, reasons.WAITING_FOR_CATALOG)

@@ -72,7 +72,7 @@ _AS_IF_NEVER_EDITED = _ClaimedKinds(
 
 
 def former_identity(
-    order: ServiceOrder, block: Catalog | Account | None, seen: Observed, claims: frozenset[str]
+    order: ServiceOrder, block: Catalog | Account | None, observed: Observed, claims: frozenset[str]
 ) -> FormerIdentity:
     """Returns the block's children that were made for an earlier spec.
 
@@ -80,24 +80,24 @@ def former_identity(
     """
     if block is None:
         return FormerIdentity()
-    claimed = _ClaimedKinds(
-        kinds_named_now=[kind for name, kind in _live_claims(order, block, seen).items() if name in claims],
+    claimed_kinds = _ClaimedKinds(
+        kinds_named_now=[kind for name, kind in _live_claims(order, block, observed).items() if name in claims],
         kinds_named_in_spec=_kinds_claimed_for_spec(order, block, claims),
     )
-    return _find_former_identity(order, block, claimed, seen)
+    return _find_former_identity(order, block, claimed_kinds, observed)
 
 
-def may_have_former_identity(order: ServiceOrder, block: Catalog | Account | None, seen: Observed) -> bool:
+def may_have_former_identity(order: ServiceOrder, block: Catalog | Account | None, observed: Observed) -> bool:
     """True if a child's name differs from the spec, so that the child may have been made for an earlier spec.
 
     Only then does the step have to read the Leases that `claims_to_read` names.
     """
     if block is None:
         return False
-    return bool(_find_former_identity(order, block, _AS_IF_NEVER_EDITED, seen).names)
+    return bool(_find_former_identity(order, block, _AS_IF_NEVER_EDITED, observed).names)
 
 
-def claims_to_read(order: ServiceOrder, block: Catalog | Account | None, seen: Observed) -> tuple[str, ...]:
+def claims_to_read(order: ServiceOrder, block: Catalog | Account | None, observed: Observed) -> tuple[str, ...]:
     """Returns the names of the Leases that `former_identity` needs.
 
     They are the claims on the names in the spec, and those on the names that the children have now.
@@ -108,7 +108,7 @@ def claims_to_read(order: ServiceOrder, block: Catalog | Account | None, seen: O
         declared = _service_claims(order, block)
     else:
         declared = (manifests.user_claim(order, block), manifests.project_claim(order, block))
-    return (*declared, *_live_claims(order, block, seen))
+    return (*declared, *_live_claims(order, block, observed))
 
 
 def declared_claims(inputs: StepInput) -> dict[Kind, Write]:
@@ -134,7 +134,7 @@ def reported_ids(status: Mapping[str, Any]) -> dict[Kind, str]:
     return {KORC_SERVICE: catalog.service_id, KORC_USER: account.user_id, KORC_PROJECT: account.project_id}
 
 
-def wanted_names(ref: OrderRef, spec: KeystoneServiceSpec) -> dict[Kind, str]:
+def desired_names(ref: OrderRef, spec: KeystoneServiceSpec) -> dict[Kind, str]:
     """Returns the service's type, and the names of the user and of a project that the order creates."""
     names = {}
     if spec.catalog is not None:
@@ -152,10 +152,10 @@ def other_service_ids(status: Mapping[str, Any]) -> frozenset[str]:
     return frozenset(catalog.get("otherServiceIDs") or ())
 
 
-def domain_in_use(order: ServiceOrder, seen: Observed) -> str:
+def domain_in_use(order: ServiceOrder, observed: Observed) -> str:
     """Returns the name of the K-ORC Domain that the existing User or Project refers to. Empty if there is none."""
     possible = (order.children.name("domain"), order.plane.domain_handle)
-    for child in _user_and_project(order, seen):
+    for child in _user_and_project(order, observed):
         reference = resource_of(child.spec).get("domainRef")
         if reference in possible:
             return str(reference)
@@ -169,64 +169,69 @@ def resource_of(spec: dict[str, Any]) -> dict[str, Any]:
 
 
 def _find_former_identity(
-    order: ServiceOrder, block: Catalog | Account, claimed: _ClaimedKinds, seen: Observed
+    order: ServiceOrder, block: Catalog | Account, claimed_kinds: _ClaimedKinds, observed: Observed
 ) -> FormerIdentity:
     if isinstance(block, Catalog):
-        return _former_service(order, block, claimed, seen)
-    return _former_account(order, block, claimed, seen)
+        return _former_service(order, block, claimed_kinds, observed)
+    return _former_account(order, block, claimed_kinds, observed)
 
 
-def _former_service(order: ServiceOrder, catalog: Catalog, claimed: _ClaimedKinds, seen: Observed) -> FormerIdentity:
+def _former_service(
+    order: ServiceOrder, catalog: Catalog, claimed_kinds: _ClaimedKinds, observed: Observed
+) -> FormerIdentity:
     """Returns the Service and its endpoints if the order has made it under another name or type."""
-    service = order.children.own(KORC_SERVICE, "service", seen)
+    service = order.children.find_owned(KORC_SERVICE, "service", observed)
     if service is None:
         return FormerIdentity()
     live = _identifying_fields(service)
     if live.get("type") == catalog.service_type and live.get("name") == catalog.effective_name(order.ref.name):
         return FormerIdentity()
-    if "name" in live and KORC_SERVICE not in claimed.kinds_named_now:
+    if "name" in live and KORC_SERVICE not in claimed_kinds.kinds_named_now:
         # The order never claimed this name, so the Service was edited manually or created by CobaltCore. Do not remove
         # it.
         return FormerIdentity()
-    if "name" not in live and KORC_SERVICE in claimed.kinds_named_in_spec:
+    if "name" not in live and KORC_SERVICE in claimed_kinds.kinds_named_in_spec:
         # The Service still has its temporary name and is about to get the name in the spec, so keep it.
         return FormerIdentity()
     description = f"service {live.get('name', '')!r} of type {live.get('type')!r}"
-    return FormerIdentity(_child_names_with_suffixes(order, _WITH_SERVICE, seen), description)
+    return FormerIdentity(_child_names_with_suffixes(order, _WITH_SERVICE, observed), description)
 
 
-def _former_account(order: ServiceOrder, account: Account, claimed: _ClaimedKinds, seen: Observed) -> FormerIdentity:
+def _former_account(
+    order: ServiceOrder, account: Account, claimed_kinds: _ClaimedKinds, observed: Observed
+) -> FormerIdentity:
     """Returns the account's children that were made for another domain, project or user than the spec has now.
 
     A User refers to its Project, and both refer to their Domain. So a former domain takes project and user with it, and
     a former project takes the user.
     """
-    project = order.children.own(KORC_PROJECT, "project", seen)
-    user = order.children.own(KORC_USER, "user", seen)
+    project = order.children.find_owned(KORC_PROJECT, "project", observed)
+    user = order.children.find_owned(KORC_USER, "user", observed)
 
     # A different domain alone does not justify removing a child, because a manual edit or CobaltCore can also cause
     # that. The spec has changed only if the order has a claim for an existing child, but none for the names in the
     # spec.
-    spec_has_moved = bool(claimed.kinds_named_now) and not claimed.kinds_named_in_spec
+    spec_has_moved = bool(claimed_kinds.kinds_named_now) and not claimed_kinds.kinds_named_in_spec
     if spec_has_moved:
-        domain = _describe_former_domain(order, account, seen)
+        domain = _describe_former_domain(order, account, observed)
         if domain:
             return FormerIdentity(
-                _child_names_with_suffixes(order, _WITH_DOMAIN, seen), ", ".join([domain, *_describe(project, user)])
+                _child_names_with_suffixes(order, _WITH_DOMAIN, observed),
+                ", ".join([domain, *_describe(project, user)]),
             )
 
-    if project is not None and _is_from_earlier_spec(project, manifests.project(order, account), claimed):
+    if project is not None and _is_from_earlier_spec(project, manifests.project(order, account), claimed_kinds):
         return FormerIdentity(
-            _child_names_with_suffixes(order, _WITH_PROJECT, seen), ", ".join(_describe(project, user))
+            _child_names_with_suffixes(order, _WITH_PROJECT, observed), ", ".join(_describe(project, user))
         )
 
-    if user is not None and _is_from_earlier_spec(user, manifests.user(order, account, 1, None), claimed):
-        return FormerIdentity(_child_names_with_suffixes(order, _WITH_USER, seen), ", ".join(_describe(user)))
+    if user is not None and _is_from_earlier_spec(user, manifests.user(order, account, 1, None), claimed_kinds):
+        return FormerIdentity(_child_names_with_suffixes(order, _WITH_USER, observed), ", ".join(_describe(user)))
 
     return FormerIdentity()
 
 
-def _describe_former_domain(order: ServiceOrder, account: Account, seen: Observed) -> str:
+def _describe_former_domain(order: ServiceOrder, account: Account, observed: Observed) -> str:
     """Names the domain that the existing user or project is in, if the spec has another. Empty otherwise.
 
     They refer either to the plane's import of its admin domain, or to an import that the order has made for itself.
@@ -234,34 +239,34 @@ def _describe_former_domain(order: ServiceOrder, account: Account, seen: Observe
     plane = order.plane
     if not account.domain_name:
         # Without `domainName`, the spec refers to the ControlPlane's admin domain.
-        uses_own_import = domain_in_use(order, seen) == order.children.name("domain")
+        uses_own_import = domain_in_use(order, observed) == order.children.name("domain")
         return "a separately imported domain" if uses_own_import else ""
 
-    own_import = order.children.own(KORC_DOMAIN, "domain", seen)
+    own_import = order.children.find_owned(KORC_DOMAIN, "domain", observed)
     if own_import is not None and _is_from_earlier_spec(
         own_import, manifests.domain_import(order, account), _AS_IF_NEVER_EDITED
     ):
         # `domainName` has changed from one explicit domain to another.
         return _describe(own_import)[0]
-    if domain_in_use(order, seen) == plane.domain_handle and account.domain_name != plane.admin_domain:
+    if domain_in_use(order, observed) == plane.domain_handle and account.domain_name != plane.admin_domain:
         # `domainName` has changed from the admin domain to a different one.
         return f"domain {plane.admin_domain!r}"
     return ""
 
 
-def _is_from_earlier_spec(live: Child, wanted: Body, claimed: _ClaimedKinds) -> bool:
-    """True if the child `live` was made for an earlier spec, so that it has to be removed before `wanted` is created.
+def _is_from_earlier_spec(live: Child, desired: Body, claimed_kinds: _ClaimedKinds) -> bool:
+    """True if the child `live` was made for an earlier spec, so that it has to be removed before `desired` is created.
 
-    It is False for a child that matches `wanted`, and for one that was only edited and is corrected in place.
+    It is False for a child that matches `desired`, and for one that was only edited and is corrected in place.
     """
-    if live.spec.get("managementPolicy", "managed") != wanted["spec"]["managementPolicy"]:
+    if live.spec.get("managementPolicy", "managed") != desired["spec"]["managementPolicy"]:
         # `project.create` has changed, and K-ORC cannot switch an object between managed and imported.
         return True
-    if live.kind in claimed.kinds_named_in_spec:
+    if live.kind in claimed_kinds.kinds_named_in_spec:
         # The order has claimed the name in the spec, so a different name is a manual edit that is corrected in place.
         return False
     name = _resource_name(live)
-    wanted_key = keystone_name_key(resource_of(wanted["spec"])["name"])
+    wanted_key = keystone_name_key(resource_of(desired["spec"])["name"])
     if keystone_name_key(name) == wanted_key:
         # The names are equal in Keystone, which ignores case and accents.
         return False
@@ -276,7 +281,7 @@ def _is_from_earlier_spec(live: Child, wanted: Body, claimed: _ClaimedKinds) -> 
         return True
     # Remove the child only if the order claimed its current name. Otherwise, it was edited manually or created by
     # CobaltCore.
-    return live.kind in claimed.kinds_named_now
+    return live.kind in claimed_kinds.kinds_named_now
 
 
 def _kinds_claimed_for_spec(order: ServiceOrder, block: Catalog | Account, claims: frozenset[str]) -> list[Kind]:
@@ -292,17 +297,17 @@ def _kinds_claimed_for_spec(order: ServiceOrder, block: Catalog | Account, claim
     return kinds
 
 
-def _live_claims(order: ServiceOrder, block: Catalog | Account, seen: Observed) -> dict[str, Kind]:
+def _live_claims(order: ServiceOrder, block: Catalog | Account, observed: Observed) -> dict[str, Kind]:
     """Returns the claims on the names that the block's children have now, each with the kind of its child."""
     if isinstance(block, Account):
-        domain = _live_domain(order, seen)
-        children = _user_and_project(order, seen)
+        domain = _live_domain(order, observed)
+        children = _user_and_project(order, observed)
         return {
             claim_name(order.plane.key, child.kind.kind, domain, _resource_name(child)): child.kind
             for child in children
         }
 
-    service = order.children.own(KORC_SERVICE, "service", seen)
+    service = order.children.find_owned(KORC_SERVICE, "service", observed)
     if service is None:
         return {}
     live = _identifying_fields(service)
@@ -313,19 +318,22 @@ def _live_claims(order: ServiceOrder, block: Catalog | Account, seen: Observed) 
 def _service_claims(order: ServiceOrder, catalog: Catalog) -> tuple[str, ...]:
     """Returns the name of the claim for this service, and the name that earlier releases gave that claim."""
     entry = manifests.catalog_manifests(order, catalog)
-    return entry.claim, entry.folded_claim
+    return entry.claim, entry.legacy_claim
 
 
-def _live_domain(order: ServiceOrder, seen: Observed) -> str:
+def _live_domain(order: ServiceOrder, observed: Observed) -> str:
     """Returns the name in Keystone of the domain that the existing user and project are in."""
-    own_import = order.children.own(KORC_DOMAIN, "domain", seen)
-    if own_import is None or domain_in_use(order, seen) != own_import.metadata.name:
+    own_import = order.children.find_owned(KORC_DOMAIN, "domain", observed)
+    if own_import is None or domain_in_use(order, observed) != own_import.metadata.name:
         return order.plane.admin_domain
     return _resource_name(own_import) or order.plane.admin_domain
 
 
-def _user_and_project(order: ServiceOrder, seen: Observed) -> list[Child]:
-    children = (order.children.own(KORC_USER, "user", seen), order.children.own(KORC_PROJECT, "project", seen))
+def _user_and_project(order: ServiceOrder, observed: Observed) -> list[Child]:
+    children = (
+        order.children.find_owned(KORC_USER, "user", observed),
+        order.children.find_owned(KORC_PROJECT, "project", observed),
+    )
     return [child for child in children if child is not None]
 
 
@@ -346,9 +354,9 @@ def _describe(*children: Child | None) -> list[str]:
     return [f"{child.kind.kind.lower()} {_resource_name(child)!r}" for child in children if child is not None]
 
 
-def _child_names_with_suffixes(order: ServiceOrder, suffixes: tuple[str, ...], seen: Observed) -> frozenset[str]:
+def _child_names_with_suffixes(order: ServiceOrder, suffixes: tuple[str, ...], observed: Observed) -> frozenset[str]:
     """Returns the names of the order's existing children that have one of these suffixes."""
     whole_names = {order.children.name(suffix) for suffix in suffixes}
     beginnings = tuple(name for name in whole_names if name.endswith(("-", "-v")))
-    own = (child.metadata.name for child in seen.children.values() if order.marks.own(child.metadata))
+    own = (child.metadata.name for child in observed.children.values() if order.marks.owns(child.metadata))
     return frozenset(name for name in own if name in whole_names or name.startswith(beginnings))

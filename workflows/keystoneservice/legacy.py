@@ -16,16 +16,16 @@ DEFERRED = "c5c3.io/deferred-metadata"
 """Annotation of the source Secret: the digest of the order's labels and annotations at the time of the upgrade."""
 
 
-def is_metadata_deferred(order: ServiceOrder, seen: Observed) -> bool:
+def is_metadata_deferred(order: ServiceOrder, observed: Observed) -> bool:
     """True if the ExternalSecret may still go without the order's labels and annotations.
 
     That is so if an earlier release has created the delivery, and the order's labels and annotations are unchanged
     since.
     """
-    if order.explicit.labels or order.explicit.annotations:
+    if order.explicit_metadata.labels or order.explicit_metadata.annotations:
         # Earlier releases had no `spec.secret` labels or annotations, so the order has been edited since the upgrade.
         return False
-    source = seen.of(delivery.source_secret(order))
+    source = observed.get(delivery.source_secret(order))
     digest = order.inherited.digest
     if source is None or not digest:
         return False
@@ -36,8 +36,8 @@ def is_metadata_deferred(order: ServiceOrder, seen: Observed) -> bool:
     return source.metadata.annotations.get(DEFERRED) == digest
 
 
-def with_deferral_recorded(source: Body, order: ServiceOrder, seen: Observed) -> Body:
+def with_deferral_recorded(source: Body, order: ServiceOrder, observed: Observed) -> Body:
     """Adds the `DEFERRED` annotation to the source Secret's manifest while `is_metadata_deferred` is True."""
-    if not is_metadata_deferred(order, seen):
+    if not is_metadata_deferred(order, observed):
         return source
     return InheritedMetadata(annotations={DEFERRED: order.inherited.digest}).onto(source)

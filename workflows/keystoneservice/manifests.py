@@ -23,7 +23,7 @@ from workflows.api.kinds import (
 )
 from workflows.api.orders.keystoneservice import Account, Catalog, KeystoneServiceSpec
 from workflows.api.secret import SecretMetadata
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.delivery.secret import delivered_name
 from workflows.keystone.manifests import import_manifest, managed_manifest
 from workflows.keystone.services.catalog import CatalogManifests, EndpointSuffixes
@@ -43,11 +43,11 @@ ENDPOINT_SUFFIXES = EndpointSuffixes(plain="endpoint-{}", regional="region-ep-{}
 class ServiceOrder:
     """The facts about a KeystoneService and its plane from which all its manifests are built.
 
-    namespace_uid  empty if the worker may not read namespaces
-    spec           only for messages whose advice depends on the other blocks
-    domain_in_use  the name of the K-ORC Domain that the existing User or Project refers to; empty if there is none
-    inherited      the order's labels and annotations that are copied to the delivered Secret
-    explicit       the labels and annotations in `spec.secret`
+    namespace_uid      empty if the worker may not read namespaces
+    spec               only for messages whose advice depends on the other blocks
+    domain_in_use      the name of the K-ORC Domain that the existing User or Project refers to; empty if there is none
+    inherited          the order's labels and annotations that are copied to the delivered Secret
+    explicit_metadata  the labels and annotations in `spec.secret`
     """
 
     ref: OrderRef
@@ -56,28 +56,28 @@ class ServiceOrder:
     plane: ControlPlane
     domain_in_use: str = ""
     inherited: InheritedMetadata = field(default_factory=InheritedMetadata)
-    explicit: SecretMetadata = field(default_factory=SecretMetadata)
+    explicit_metadata: SecretMetadata = field(default_factory=SecretMetadata)
     spec: KeystoneServiceSpec | None = None
     paused: bool = False
 
     @property
     def secret_metadata(self) -> InheritedMetadata:
         """The labels and annotations for the delivered Secret, which gets them from its ExternalSecret."""
-        return self.inherited.overridden_by(self.explicit)
+        return self.inherited.overridden_by(self.explicit_metadata)
 
     @property
     def source_metadata(self) -> InheritedMetadata:
         """The same for the source Secret. It gets no explicit annotations, because replicators would then copy it."""
-        return self.inherited.overridden_by(SecretMetadata(labels=self.explicit.labels))
+        return self.inherited.overridden_by(SecretMetadata(labels=self.explicit_metadata.labels))
 
     @cached_property
     def marks(self) -> OwnershipMarks:
         return marks(self.ref, self.uid)
 
     @cached_property
-    def children(self) -> Manifests:
+    def children(self) -> ChildManifests:
         """Returns the helper that names, builds and looks up the order's children in the plane's namespace."""
-        return Manifests(self.marks, self.plane, _owners(self, self.plane.namespace))
+        return ChildManifests(self.marks, self.plane, _owners(self, self.plane.namespace))
 
 
 def prefix(order: OrderRef) -> str:
@@ -103,7 +103,7 @@ def marks(order: OrderRef, uid: str) -> OwnershipMarks:
     """Returns the labels and names by which an object is recognised as a child of the order."""
     # List only the ExternalSecret. The delivered Secret has the same name and labels, but External Secrets owns it.
     also = ((EXTERNAL_SECRET, delivered_name(order)),)
-    return OwnershipMarks(labels=labels(order), prefix=prefix(order), also=also, owner=uid)
+    return OwnershipMarks(labels=labels(order), prefix=prefix(order), unprefixed_children=also, owner_uid=uid)
 
 
 def metadata(order: ServiceOrder, name: str, namespace: str, annotations: dict[str, str] | None = None) -> Body:

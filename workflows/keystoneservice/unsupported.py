@@ -37,9 +37,9 @@ _SUFFIXES = {
 """The names that the product gives to children, without the order's prefix."""
 
 
-def unsupported_children(marks: OwnershipMarks, seen: Observed) -> list[Child]:
+def unsupported_children(marks: OwnershipMarks, observed: Observed) -> list[Child]:
     """Returns the children with the order's labels that this product could not have made."""
-    return unknown_children(marks, seen, lambda child: is_supported_child(child, marks.prefix))
+    return unknown_children(marks, observed, lambda child: is_supported_child(child, marks.prefix))
 
 
 def is_supported_child(child: Child, prefix: str) -> bool:

@@ -10,7 +10,7 @@ from workflows.api.child import Child
 from workflows.api.controlplane import BUILT_IN_SERVICES
 from workflows.api.kinds import KORC_USER
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.children.state import ChildState, Phase, has_apply_write, worst_unready_state
 from workflows.delivery.secret import delivered_reference
 from workflows.keystone import korc
@@ -30,7 +30,7 @@ RESERVED = (*BUILT_IN_SERVICES, "neutron-nova", "hypervisor-operator")
 """The users that the plane creates itself, whether or not their service is enabled."""
 
 _REASONS = reasons_by_phase(
-    error=reasons.ERROR, collision=reasons.COLLISION, failed=reasons.FAILED, waiting=reasons.WAITING
+    error=reasons.ERROR, collision=reasons.COLLISION, failed_reason=reasons.FAILED, waiting_reason=reasons.WAITING
 )
 
 FindDelay = Callable[[Child, Observed], RotationDelay | None]
@@ -52,22 +52,22 @@ class UserOrder:
         return KeystoneUserStatus.model_validate(self.inputs.order.status)
 
     @cached_property
-    def children(self) -> Manifests:
-        return Manifests(manifests.marks(self.inputs.ref, self.inputs.order.uid), self.inputs.admitted_plane)
+    def children(self) -> ChildManifests:
+        return ChildManifests(manifests.marks(self.inputs.ref, self.inputs.order.uid), self.inputs.admitted_plane)
 
     @property
     def name(self) -> str:
         return self.spec.effective_name(self.inputs.ref.name)
 
     @property
-    def delivered(self) -> Body:
+    def delivered_secret(self) -> Body:
         return delivered_reference(self.inputs.ref)
 
-    def wanted(self, seen: Observed) -> schedule.WantedGeneration:
+    def desired_user(self, observed: Observed) -> schedule.DesiredGeneration:
         """Returns the generation of the password that the User is to have."""
-        wanted = schedule.wanted_generation(self.children, self.spec, self.status, self.delivered, seen)
+        wanted = schedule.desired_generation(self.children, self.spec, self.status, self.delivered_secret, observed)
         if self.inputs.order.paused:
-            return schedule.WantedGeneration(max(wanted.lowest, wanted.requested))
+            return schedule.DesiredGeneration(max(wanted.lowest, wanted.requested))
         return wanted
 
 
@@ -90,25 +90,25 @@ def check_not_reserved(order: UserOrder) -> Verdict | None:
     return not_ready(reasons.USER_READY, reasons.COLLISION, message, REFRESH_SECONDS)
 
 
-def decide(order: UserOrder, find_delay: FindDelay, seen: Observed) -> Decision:
+def decide(order: UserOrder, find_delay: FindDelay, observed: Observed) -> Decision:
     """Returns the order's condition, its new status and the next writes."""
     children = order.children
-    live = children.own(KORC_USER, "user", seen)
-    wanted = order.wanted(seen)
+    live = children.find_owned(KORC_USER, "user", observed)
+    wanted = order.desired_user(observed)
     generation = wanted.lowest
     delay = None
     if live is not None and wanted.highest > generation:
         # Never delay the rotation of an expired password, because no workload can use it anyway.
-        if not passwords.has_expired(live, seen.now):
-            delay = find_delay(live, seen)
+        if not passwords.has_expired(live, observed.now):
+            delay = find_delay(live, observed)
         if delay is None:
             generation = wanted.highest
 
-    user = provisioning.decide_managed_resource(order.inputs.ref, _managed_user(order, generation), seen)
-    applied = passwords.decide_applied(order.inputs.ref, children, generation, live, seen.now)
+    user = provisioning.decide_managed_resource(order.inputs.ref, _managed_user(order, generation), observed)
+    applied = passwords.decide_applied(order.inputs.ref, children, generation, live, observed.now)
     secret = ChildState(phase=Phase.READY)
     if passwords.needs_secret(user, live, applied):
-        secret = passwords.decide_secret(children, generation, live, seen)
+        secret = passwords.decide_secret(children, generation, live, observed)
 
     writes = secret.writes
     # Apply the User only after its password Secret exists.
@@ -116,12 +116,12 @@ def decide(order: UserOrder, find_delay: FindDelay, seen: Observed) -> Decision:
         writes += user.writes
     if delay:
         writes += delay.writes
-    writes += passwords.tidy_secrets(children, generation, user, applied, order.delivered, seen)
+    writes += passwords.tidy_secrets(children, generation, user, applied, order.delivered_secret, observed)
 
-    status = _user_status(order, live, seen)
+    status = _user_status(order, live, observed)
     if (
         live is not None
-        and passwords.is_rotation_rejected(children, live, seen)
+        and passwords.is_rotation_rejected(children, live, observed)
         and not adoption.declares_disabled(live)
     ):
         # Report a separate reason, so that dependent orders know that the old password still works.
@@ -129,27 +129,27 @@ def decide(order: UserOrder, find_delay: FindDelay, seen: Observed) -> Decision:
     elif blocker := worst_unready_state([secret, user, applied]):
         decision = blocked_decision(reasons.USER_READY, children.plane, blocker, _REASONS)
     else:
-        decision = _report_provisioned(order, status, delay, seen)
+        decision = _report_provisioned(order, status, delay, observed)
     return replace(decision, writes=writes, fields=status.model_dump(mode="json", by_alias=True))
 
 
-def report_store_fault(order: UserOrder, fault: str, seen: Observed) -> Verdict:
+def report_store_fault(order: UserOrder, fault: str, observed: Observed) -> Verdict:
     """Returns the condition of a provisioned user while the secret store is not ready.
 
     Other orders keep using a user that reports `SecretStoreNotReady`, so a problem of the user itself takes precedence.
     """
-    own = decide(order, lambda _user, _seen: None, seen).verdict
+    own = decide(order, lambda _user, _seen: None, observed).verdict
     has_failed = own.reason in (reasons.FAILED, reasons.COLLISION, reasons.ERROR)
-    if has_failed or not _may_log_in(order.children.own(KORC_USER, "user", seen), seen):
+    if has_failed or not _may_log_in(order.children.find_owned(KORC_USER, "user", observed), observed):
         message = f"{own.message} The order is also waiting for its secret store: {fault}"
         return not_ready(reasons.USER_READY, own.reason, message)
     return not_ready(reasons.USER_READY, reasons.STORE_NOT_READY, fault)
 
 
-def _may_log_in(user: Child | None, seen: Observed) -> bool:
+def _may_log_in(user: Child | None, observed: Observed) -> bool:
     if user is None or user.deleting:
         return False
-    return not adoption.declares_disabled(user) and not passwords.has_expired(user, seen.now)
+    return not adoption.declares_disabled(user) and not passwords.has_expired(user, observed.now)
 
 
 def _managed_user(order: UserOrder, generation: int) -> probing.ManagedResource:
@@ -160,27 +160,27 @@ def _managed_user(order: UserOrder, generation: int) -> probing.ManagedResource:
         claim=manifests.claim(children.plane, order.name),
         marks=children.marks,
         wording=probing.MessageParts(
-            named=f"user {order.name!r}",
-            where=f"domain {children.plane.admin_domain!r}",
+            title=f"user {order.name!r}",
+            scope=f"domain {children.plane.admin_domain!r}",
             remedy="An order never takes over an existing user. Delete this order and pick another userName.",
-            if_claimed=(
+            remedy_if_claimed=(
                 "An order never takes over an existing user. This order resumes if the other order is deleted."
                 " Otherwise, delete this order and pick another userName."
             ),
-            recreate="Delete this order and create it again.",
+            remedy_if_deleted="Delete this order and create it again.",
         ),
         any_generation=True,
     )
 
 
-def _user_status(order: UserOrder, live: Child | None, seen: Observed) -> KeystoneUserStatus:
+def _user_status(order: UserOrder, live: Child | None, observed: Observed) -> KeystoneUserStatus:
     # Keep the reported generation until K-ORC has set the next password in Keystone.
     generation = order.status.password_generation
     if live is not None and passwords.is_current_applied(order.children, live):
         generation = passwords.generation_of(live)
-    last_rotation = schedule.last_rotation(order.children, order.status, seen)
+    last_rotation = schedule.last_rotation(order.children, order.status, observed)
     return KeystoneUserStatus(
-        user_id=adoption.reported_id(live, manifests.user(order.children, order.name, 1), seen.ids) or None,
+        user_id=adoption.reported_id(live, manifests.user(order.children, order.name, 1), observed.ids) or None,
         password_generation=generation,
         password_expires_at=korc.password_expiry(live) if live else None,
         last_password_rotation=last_rotation,
@@ -197,9 +197,9 @@ def _report_rejected_rotation(user: Child, status: KeystoneUserStatus) -> Decisi
 
 
 def _report_provisioned(
-    order: UserOrder, status: KeystoneUserStatus, delay: RotationDelay | None, seen: Observed
+    order: UserOrder, status: KeystoneUserStatus, delay: RotationDelay | None, observed: Observed
 ) -> Decision:
-    waits = f"; the {delay.describe(scheduled=not order.wanted(seen).requested)}" if delay else ""
+    waits = f"; the {delay.describe(scheduled=not order.desired_user(observed).requested)}" if delay else ""
     verdict = Verdict(
         type=reasons.USER_READY,
         status=True,
@@ -207,6 +207,6 @@ def _report_provisioned(
         message=f"User {order.name!r} exists in domain {order.children.plane.admin_domain!r} with password generation"
         f" {status.password_generation}{waits}.",
         requeue_after=delay.requeue_after if delay else None,
-        until=earliest_future_time(seen.now, status.next_password_rotation, status.password_expires_at),
+        until=earliest_future_time(observed.now, status.next_password_rotation, status.password_expires_at),
     )
     return Decision(verdict=verdict, linger=delay is not None and delay.linger)

@@ -8,7 +8,7 @@ from typing import Any
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_USER
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.delivery.secret import marks_with_delivered_secret
 from workflows.keystone.manifests import import_manifest, managed_manifest
 from workflows.keystoneuser import reasons
@@ -24,11 +24,11 @@ LAYOUT = layout((DOCUMENT, "password"), "credentials", reasons.WAITING)
 marks = partial(marks_with_delivered_secret, "user")
 
 
-def probe(children: Manifests, name: str) -> dict[str, Any]:
+def probe(children: ChildManifests, name: str) -> dict[str, Any]:
     return import_manifest(children, KORC_USER, "user-probe", {"name": name, "domainRef": children.plane.domain_handle})
 
 
-def user(children: Manifests, name: str, generation: int) -> dict[str, Any]:
+def user(children: ChildManifests, name: str, generation: int) -> dict[str, Any]:
     password = children.name(f"{passwords.STEM}{generation}")
     resource = {"name": name, "domainRef": children.plane.domain_handle, "passwordRef": password}
     return managed_manifest(children, KORC_USER, "user", resource, {passwords.GENERATION: str(generation)})

@@ -15,7 +15,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_USER
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.rotation import Lifetime, password_lifetime
-from workflows.children.manifests import Manifests, read_requested_generation
+from workflows.children.manifests import ChildManifests, read_requested_generation
 from workflows.delivery.backup import Delivery, decide_delivery
 from workflows.delivery.external_secrets import preflight
 from workflows.logins import passwords, schedule
@@ -24,7 +24,7 @@ from workflows.reconcile.observed import Body, Observed, mention
 from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
 
 
-class WantedGeneration(NamedTuple):
+class DesiredGeneration(NamedTuple):
     """The generation of its password that the User is to have.
 
     lowest     the generation that the User gets in any case
@@ -42,86 +42,97 @@ class WantedGeneration(NamedTuple):
         return self.lowest + 1 if self.is_due else max(self.lowest, self.requested)
 
 
-def wanted_generation(
-    children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, delivered: Body, seen: Observed
-) -> WantedGeneration:
+def desired_generation(
+    children: ChildManifests,
+    spec: KeystoneUserSpec,
+    status: KeystoneUserStatus,
+    delivered_secret: Body,
+    observed: Observed,
+) -> DesiredGeneration:
     """Returns the generation that the password is to have, from the spec, a request of `rotate`, and the schedule."""
-    user = children.own(KORC_USER, "user", seen)
+    user = children.find_owned(KORC_USER, "user", observed)
     if user is None:
         # Start from the generation in the status, so that a recreated User does not go back to generation 1.
-        return WantedGeneration(max(spec.password_generation, status.password_generation or 1))
+        return DesiredGeneration(max(spec.password_generation, status.password_generation or 1))
 
     current = passwords.generation_of(user)
     highest_requested = max(spec.password_generation, read_requested_generation(user))
     at = schedule.next_rotation(spec.rotation, user, status.last_password_rotation)
-    scheduled = schedule.is_due(children, user, at, status.password_generation, seen.now)
+    scheduled = schedule.is_due(children, user, at, status.password_generation, observed.now)
     requested = highest_requested > current
-    cause = schedule.rotation_cause(children, user, delivered, seen, requested=requested, scheduled=scheduled)
+    cause = schedule.rotation_cause(
+        children, user, delivered_secret, observed, requested=requested, scheduled=scheduled
+    )
     if cause is RotationCause.REQUESTED:
         if spec.password_generation > current or schedule.is_revoked(user):
-            return WantedGeneration(highest_requested)
-        return WantedGeneration(current, requested=highest_requested)
+            return DesiredGeneration(highest_requested)
+        return DesiredGeneration(current, requested=highest_requested)
     if cause is RotationCause.UNUSABLE:
-        return WantedGeneration(max(highest_requested, current + 1))
-    return WantedGeneration(current, is_due=cause is RotationCause.SCHEDULED)
+        return DesiredGeneration(max(highest_requested, current + 1))
+    return DesiredGeneration(current, is_due=cause is RotationCause.SCHEDULED)
 
 
 def scheduled_rotation_delay(
-    namespace: str, deleting: Sequence[str], delivery: Delivery | Verdict, unwritable: str, user: Child, seen: Observed
+    namespace: str,
+    deleting_credentials: Sequence[str],
+    delivery: Delivery | Verdict,
+    dry_run_error: str,
+    user: Child,
+    observed: Observed,
 ) -> RotationDelay | None:
     """Returns what a scheduled rotation has to wait for. None if it can begin.
 
-    deleting    the names of the user's KeystoneApplicationCredentials that are being deleted
-    delivery    the delivery of the current password, or the condition while there is nothing to deliver
-    unwritable  the API server's refusal to put another password into a Secret of the delivery, or empty
+    deleting_credentials  the names of the user's KeystoneApplicationCredentials that are being deleted
+    delivery              the delivery of the current password, or the condition while there is nothing to deliver
+    dry_run_error         the API server's refusal to put another password into a Secret of the delivery, or empty
     """
-    if deleting:
-        names = ", ".join(f'"{name}"' for name in sorted(deleting))
+    if deleting_credentials:
+        names = ", ".join(f'"{name}"' for name in sorted(deleting_credentials))
         until = f'KeystoneApplicationCredential(s) {names} in namespace "{namespace}" are deleted'
         return RotationDelay(f"{until}, because revoking them requires the current password", FROZEN_SECONDS)
     if isinstance(delivery, Verdict):
         return _delay_until_delivered(delivery)
-    verdict = decide_delivery(delivery, seen).verdict
+    verdict = decide_delivery(delivery, observed).verdict
     if not verdict.status:
         return _delay_until_delivered(verdict)
-    return delay_until_writable(unwritable) or _delay_until_pushed_again(delivery, user, seen)
+    return delay_until_writable(dry_run_error) or _delay_until_pushed_again(delivery, user, observed)
 
 
 def _delay_until_delivered(verdict: Verdict) -> RotationDelay:
     return RotationDelay(f"the current password is delivered ({verdict.reason})", verdict.requeue_after or WAIT_SECONDS)
 
 
-def _delay_until_pushed_again(delivery: Delivery, user: Child, seen: Observed) -> RotationDelay | None:
+def _delay_until_pushed_again(delivery: Delivery, user: Child, observed: Observed) -> RotationDelay | None:
     """Delays the rotation until the current password has been pushed to OpenBao once more. Returns None after that.
 
     This shows that OpenBao could take the next password. The PushSecret's `Ready` does not, as it may predate an
     outage.
     """
-    push = delivery.push()
-    pushed = seen.of(push)
-    if not delivery.backs_up or pushed is None:
+    push = delivery.push_secret()
+    push_secret = observed.get(push)
+    if not delivery.backup_enabled or push_secret is None:
         return None
-    check = preflight(push, pushed, passwords.password_identifier(user), seen.now)
+    check = preflight(push, push_secret, passwords.password_identifier(user), observed.now)
     if check.passed:
         return None
     writes = () if check.pending else (check.request,)
     return RotationDelay(f"{mention(push)} has pushed to OpenBao again", writes=writes, linger=True)
 
 
-def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Observed) -> datetime | None:
+def last_rotation(children: ChildManifests, status: KeystoneUserStatus, observed: Observed) -> datetime | None:
     """Returns the value for `status.lastPasswordRotation`, from which the schedule counts."""
     reported = status.last_password_rotation
-    user = children.own(KORC_USER, "user", seen)
+    user = children.find_owned(KORC_USER, "user", observed)
     if user is None:
         return reported
     current = passwords.generation_of(user)
     if reported and status.password_generation == current:
         return reported
     if passwords.is_current_applied(children, user):
-        return seen.now
+        return observed.now
 
     # While K-ORC applies the next password, report when the rotation started, which is when its Secret was created.
-    secret = seen.of(passwords.secret(children, current))
+    secret = observed.get(passwords.secret(children, current))
     if reported is None or secret is None:
         return reported
     return secret.metadata.creation_timestamp

@@ -21,14 +21,14 @@ from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 _PROJECT = "secret.projectRef"
 
 REFERENCES = (
-    Reference(KEYSTONE_USER, (_PROJECT,), KEYSTONE_PROJECT, hold="", noun="project"),
+    Reference(KEYSTONE_USER, (_PROJECT,), KEYSTONE_PROJECT, blocked_reason="", noun="project"),
     Reference(
         KEYSTONE_USER,
         (OWN_NAME, _PROJECT),
         KEYSTONE_ROLE_ASSIGNMENT,
-        hold="",
+        blocked_reason="",
         noun="role",
-        shared=("userRef", "projectRef"),
+        shared_fields=("userRef", "projectRef"),
     ),
 )
 """Neither delays the deletion of its target. The role assignment refers to the user too, so both would wait."""
@@ -38,14 +38,14 @@ REFERENCES = (
 class ProjectScope:
     """The project that the delivered login names.
 
-    project  its name in Keystone; None for an unscoped login
-    domain   the name of its domain, which may be another than the user's
-    refused  the False condition while the user cannot log in to the project in the spec
+    project    its name in Keystone; None for an unscoped login
+    domain     the name of its domain, which may be another than the user's
+    rejection  the False condition while the user cannot log in to the project in the spec
     """
 
     project: str | None = None
     domain: str = ""
-    refused: Verdict | None = None
+    rejection: Verdict | None = None
 
 
 def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequence[Body]]) -> ProjectScope:
@@ -53,9 +53,11 @@ def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequenc
 
     references  that KeystoneProject under "project", and the user's KeystoneRoleAssignments on it under "role"
     """
-    refused = membership.check_reference(DELIVERY_READY, inputs, "project", name, references["project"], by_name=True)
+    refused = membership.check_reference(
+        DELIVERY_READY, inputs, "project", name, references["project"], needs_name=True
+    )
     if refused and refused.reason != membership.WAITING_FOR_PROJECT:
-        return ProjectScope(refused=refused)
+        return ProjectScope(rejection=refused)
 
     # Keep the project in the credential even while it is not ready, so that a short outage does not change the Secret.
     status = KeystoneProjectStatus.read(references["project"][0].get("status") or {})

@@ -75,7 +75,7 @@ class TenantOrder:
         return f"{self.ref.kind} {self.ref.name}"
 
     @property
-    def needs(self) -> set[str]:
+    def referenced_orders(self) -> set[str]:
         """The titles of the orders that its spec names, such as its user."""
         named = (reference for reference in self.kind.references if not reference.target_fields)
         return {f"{reference.target.kind} {reference.source_key(self.ref.name, self.spec)[0]}" for reference in named}
@@ -90,7 +90,7 @@ class TenantOrder:
 
     @property
     def frozen_by(self) -> GateFailure | None:
-        return self.kind.consent(self.ref, self.plane.key, self.plane)
+        return self.kind.check_assignment(self.ref, self.plane.key, self.plane)
 
     @property
     def reports_lockout(self) -> bool:
@@ -115,7 +115,7 @@ class TenantOrder:
         return next((condition for condition in self.own_conditions if condition.status != "True"), None)
 
     @property
-    def complete(self) -> bool:
+    def is_provisioned(self) -> bool:
         """True if all of the order's conditions except `Ready` are True for its current spec.
 
         `Ready` is ignored because a paused order is never Ready, even if it has everything that it ordered.
@@ -148,12 +148,12 @@ class TenantOrder:
 class Tenant:
     """The namespace's orders that name one of the ControlPlanes.
 
-    unread   the error if its cluster could not be read
-    read_at  when they were read, if that may have been long before the decision
+    read_error  the error if its cluster could not be read
+    read_at     when they were read, if that may have been long before the decision
     """
 
     orders: tuple[TenantOrder, ...] = ()
-    unread: str = ""
+    read_error: str = ""
     read_at: datetime | None = None
 
 
@@ -172,7 +172,7 @@ def complete_paused_orders(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
     """
     if lockout.undo:
         return lockout.intact
-    versions = sorted(order.version for order in tenant.orders if order.paused and order.complete)
+    versions = sorted(order.version for order in tenant.orders if order.paused and order.is_provisioned)
     return frozenset([*lockout.intact, *versions][:_MOST_RECORDED])
 
 
@@ -184,7 +184,9 @@ def preexisting_faults(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
     if lockout.unready is not None:
         # Keep the first recorded value, because later passes no longer see the orders' status from before the lockout.
         return lockout.unready
-    faults = sorted(order.fault_key for order in tenant.orders if not order.complete and not order.reports_lockout)
+    faults = sorted(
+        order.fault_key for order in tenant.orders if not order.is_provisioned and not order.reports_lockout
+    )
     return frozenset(faults[:_MOST_RECORDED])
 
 
@@ -219,14 +221,16 @@ def report_after_enabling(
 def report_after_restoring(lockout: Lockout, report: LockoutReport, tenant: Tenant, now: datetime) -> LockoutReport:
     """Returns the report while the orders become Ready again. It has the earlier entries, and one for each order."""
     entries = [entry for entry in report.accesses if entry.what not in (WHOLE_ORDER, _ORDERS)]
-    unusable = {entry.order for entry in entries if entry.final}
+    unusable_orders = {entry.order for entry in entries if entry.final}
     # These orders cannot restore their access, because the ControlPlane no longer allows it.
-    unusable |= {order.title for order in tenant.orders if order.lacks_consent}
-    orders = [_entry_after_undo(lockout, order, unusable, _seconds_in_phase(report, now)) for order in tenant.orders]
-    if tenant.unread:
+    unusable_orders |= {order.title for order in tenant.orders if order.lacks_consent}
+    orders = [
+        _entry_after_undo(lockout, order, unusable_orders, _seconds_in_phase(report, now)) for order in tenant.orders
+    ]
+    if tenant.read_error:
         orders.append(
             _cluster_wide_entry(
-                f"the orders' credentials will be replaced once their cluster is reachable: {tenant.unread}"
+                f"the orders' credentials will be replaced once their cluster is reachable: {tenant.read_error}"
             )
         )
     if _seconds_in_phase(report, now) > RESTORED_SECONDS:
@@ -271,10 +275,10 @@ def _orders_not_yet_stopped(tenant: Tenant, report: LockoutReport, now: datetime
     """
     # Measure the timeout up to when the orders were read, so that a slow pass does not make them look late.
     is_late = _seconds_in_phase(report, tenant.read_at or now) > REFUSED_SECONDS
-    if tenant.unread:
+    if tenant.read_error:
         # The orders cannot be read, so rely on the timeout. That is safe, because a step must read its order before it
         # writes.
-        entry = _cluster_wide_entry(f"the orders' status may not show that access is revoked: {tenant.unread}")
+        entry = _cluster_wide_entry(f"the orders' status may not show that access is revoked: {tenant.read_error}")
         return [entry.model_copy(update={"done": is_late})]
     silent = [order for order in tenant.orders if not order.reports_lockout and not order.frozen_by]
     if is_late:
@@ -301,19 +305,22 @@ def _projects_without_child(lockout: Lockout, accesses: Sequence[AccessEntry]) -
     ]
 
 
-def _entry_after_undo(lockout: Lockout, order: TenantOrder, unusable: set[str], waited: float) -> AccessEntry:
+def _entry_after_undo(
+    lockout: Lockout, order: TenantOrder, unusable_orders: set[str], waited_seconds: float
+) -> AccessEntry:
     """Returns the report's entry for one order after an undo: done, still awaited, or given up with a cause.
 
-    unusable  the titles of the orders that are not allowed, or whose user, project or endpoint the undo has not enabled
+    unusable_orders  the titles of the orders that are not allowed, or whose user, project or endpoint the undo has not
+                     enabled
     """
     entry = AccessEntry(order=order.title, what=WHOLE_ORDER)
-    if order.complete:
+    if order.is_provisioned:
         return entry.model_copy(update={"done": True})
     if obstacle := _why_not_restorable(lockout, order):
         return entry.model_copy(update={"final": True, "message": obstacle})
-    if order.reports_lockout or waited <= _SAME_FAULT_SECONDS:
+    if order.reports_lockout or waited_seconds <= _SAME_FAULT_SECONDS:
         return entry.model_copy(update={"message": order.cause})
-    if unusable & {order.title, *order.needs}:
+    if unusable_orders & {order.title, *order.referenced_orders}:
         return entry.model_copy(update={"final": True, "message": order.cause})
     if order.fault_key in (lockout.unready or ()):
         if order.had_role:

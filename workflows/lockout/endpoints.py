@@ -5,7 +5,7 @@ from __future__ import annotations
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT
 from workflows.api.lockout import Lockout
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.children.progress import LockoutProgress, merge_progress
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
@@ -13,19 +13,19 @@ from workflows.lockout import disabling
 from workflows.reconcile.observed import Observed
 
 
-def decide_endpoints(children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
+def decide_endpoints(children: ChildManifests, lockout: Lockout, observed: Observed) -> LockoutProgress:
     """Disables each of the order's endpoints, or enables it again for an undo."""
     parts = []
-    for endpoint in sorted(seen.of_kind(KORC_ENDPOINT), key=lambda child: child.metadata.name):
-        if not children.marks.sweeps(KORC_ENDPOINT, endpoint.metadata) or not _has_resource(endpoint):
+    for endpoint in sorted(observed.of_kind(KORC_ENDPOINT), key=lambda child: child.metadata.name):
+        if not children.marks.may_sweep(KORC_ENDPOINT, endpoint.metadata) or not _has_resource(endpoint):
             continue
         resource = endpoint.spec["resource"]
-        what = f"{resource['interface']} endpoint {resource['url']}"
+        title = f"{resource['interface']} endpoint {resource['url']}"
         if not lockout.undo:
-            parts.append(disabling.decide_disabled(what, endpoint, children, lockout, seen))
+            parts.append(disabling.decide_disabled(title, endpoint, children, lockout, observed))
         elif not endpoint.deleting:
-            parts.append(disabling.decide_enabled(what, endpoint, children, seen))
-    return disabling.with_probe_cleanup(merge_progress(parts), children, seen)
+            parts.append(disabling.decide_enabled(title, endpoint, children, observed))
+    return disabling.with_probe_cleanup(merge_progress(parts), children, observed)
 
 
 def _has_resource(endpoint: Child) -> bool:

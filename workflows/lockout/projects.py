@@ -11,7 +11,7 @@ from dataclasses import replace
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.lockout import Lockout
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.children.progress import LockoutProgress, access_unchangeable, nothing_to_do
 from workflows.keystone import korc
 from workflows.keystone.child import has_no_login
@@ -25,16 +25,16 @@ SUFFIX = "project"
 """The end of the child's name, in both kinds of orders that have a project."""
 
 
-def decide_project(children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
+def decide_project(children: ChildManifests, lockout: Lockout, observed: Observed) -> LockoutProgress:
     """Disables the project that the order has created, or enables it again for an undo."""
-    return disabling.with_probe_cleanup(_decide(children, lockout, seen), children, seen)
+    return disabling.with_probe_cleanup(_decide(children, lockout, observed), children, observed)
 
 
-def _decide(children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
-    project = children.own(KORC_PROJECT, SUFFIX, seen)
+def _decide(children: ChildManifests, lockout: Lockout, observed: Observed) -> LockoutProgress:
+    project = children.find_owned(KORC_PROJECT, SUFFIX, observed)
     if project is None or not is_created_by_order(project):
         return nothing_to_do()
-    what = title(adoption.name_of(project))
+    access_name = title(adoption.name_of(project))
 
     if lockout.undo:
         # Check the lockout's list too, so that the project stays in the report after it is enabled and its annotation
@@ -44,13 +44,13 @@ def _decide(children: Manifests, lockout: Lockout, seen: Observed) -> LockoutPro
         )
         if project.deleting or not (is_recorded or adoption.declares_disabled(project)):
             return nothing_to_do()
-        return _with_id(disabling.decide_enabled(what, project, children, seen), project)
+        return _with_id(disabling.decide_enabled(access_name, project, children, observed), project)
 
     if keystone_name_key(adoption.name_of(project)) == keystone_name_key(children.plane.admin_project):
         return access_unchangeable(
-            what, "This is the ControlPlane's admin project, so disabling it would lock out the ControlPlane."
+            access_name, "This is the ControlPlane's admin project, so disabling it would lock out the ControlPlane."
         )
-    progress = disabling.decide_disabled(what, project, children, lockout, seen)
+    progress = disabling.decide_disabled(access_name, project, children, lockout, observed)
     return (
         _with_id(progress, project)
         if disabling.state_before_lockout(project) is StateBeforeLockout.ENABLED

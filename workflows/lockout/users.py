@@ -12,7 +12,7 @@ from functools import partial
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_USER, SECRET
 from workflows.api.lockout import Lockout
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.children.progress import LockoutProgress, access_pending, access_unchangeable, nothing_to_do
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
@@ -27,46 +27,46 @@ _MADE_BY = "c5c3.io/made-by-undo"
 """Annotation of a password's Secret: the time of the undo that has created it."""
 
 
-def decide_user(children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
+def decide_user(children: ChildManifests, lockout: Lockout, observed: Observed) -> LockoutProgress:
     """Disables the order's user. For an undo, gives it a new password and enables it again."""
-    user = children.own(KORC_USER, "user", seen)
-    if user is None or not _gives_access(user, seen):
+    user = children.find_owned(KORC_USER, "user", observed)
+    if user is None or not _gives_access(user, observed):
         progress = nothing_to_do()
     elif lockout.undo:
-        progress = _undo(user, children, lockout, seen)
+        progress = _undo(user, children, lockout, observed)
     else:
-        progress = _lock_out(user, children, lockout, seen)
-    return disabling.with_probe_cleanup(progress, children, seen)
+        progress = _lock_out(user, children, lockout, observed)
+    return disabling.with_probe_cleanup(progress, children, observed)
 
 
-def _lock_out(user: Child, children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
-    what = f"user {adoption.name_of(user)}"
-    if _is_admin(user, children, seen):
+def _lock_out(user: Child, children: ChildManifests, lockout: Lockout, observed: Observed) -> LockoutProgress:
+    title = f"user {adoption.name_of(user)}"
+    if _is_admin(user, children, observed):
         return access_unchangeable(
-            what, "This is the ControlPlane's admin user, so disabling it would lock out the ControlPlane."
+            title, "This is the ControlPlane's admin user, so disabling it would lock out the ControlPlane."
         )
-    return disabling.decide_disabled(what, user, children, lockout, seen)
+    return disabling.decide_disabled(title, user, children, lockout, observed)
 
 
-def _undo(user: Child, children: Manifests, lockout: Lockout, seen: Observed) -> LockoutProgress:
+def _undo(user: Child, children: ChildManifests, lockout: Lockout, observed: Observed) -> LockoutProgress:
     if user.deleting:
         return nothing_to_do()
-    what = f"user {adoption.name_of(user)}"
+    title = f"user {adoption.name_of(user)}"
     # Only a user that the lockout has disabled, and that still exists, needs a new password.
     was_locked_out = disabling.state_before_lockout(user) not in (
         None,
         StateBeforeLockout.GONE,
     ) and not korc.is_deleted_in_keystone(user)
-    replacing = _replace_password(what, user, children, lockout, seen) if was_locked_out else None
-    return replacing or disabling.decide_enabled(what, user, children, seen)
+    replacing = _replace_password(title, user, children, lockout, observed) if was_locked_out else None
+    return replacing or disabling.decide_enabled(title, user, children, observed)
 
 
-def _gives_access(user: Child, seen: Observed) -> bool:
+def _gives_access(user: Child, observed: Observed) -> bool:
     """True if the tenant may be able to log in as this user, so that a lockout has to disable it.
 
     That excludes a foreign or detached user, one that still has its interim name, and one that K-ORC cannot create.
     """
-    if adoption.keeps_resource_on_delete(user) or adoption.has_adopted_foreign(user, seen.ids):
+    if adoption.keeps_resource_on_delete(user) or adoption.has_adopted_foreign(user, observed.ids):
         return False
     if adoption.declares_temporary_name(user):
         return False
@@ -74,12 +74,12 @@ def _gives_access(user: Child, seen: Observed) -> bool:
     return bool(user.status.id) or korc.may_recover(user)
 
 
-def _is_admin(user: Child, children: Manifests, seen: Observed) -> bool:
+def _is_admin(user: Child, children: ChildManifests, observed: Observed) -> bool:
     """True if the order's user is the ControlPlane's admin, as after an edit of the ControlPlane to use that user."""
     plane = children.plane
     if keystone_name_key(adoption.name_of(user)) != keystone_name_key(plane.admin_user):
         return False
-    domain = children.own(KORC_DOMAIN, "domain", seen)
+    domain = children.find_owned(KORC_DOMAIN, "domain", observed)
     if domain is None or user.spec["resource"].get("domainRef") != domain.metadata.name:
         # The User does not refer to a separate Domain, so it is in the admin's domain.
         return True
@@ -87,10 +87,10 @@ def _is_admin(user: Child, children: Manifests, seen: Observed) -> bool:
 
 
 def _replace_password(
-    what: str, user: Child, children: Manifests, lockout: Lockout, seen: Observed
+    title: str, user: Child, children: ChildManifests, lockout: Lockout, observed: Observed
 ) -> LockoutProgress | None:
     """Takes the next step to give the user a password that was never delivered. Returns None once Keystone has it."""
-    secrets = children.generations(SECRET, passwords.STEM, seen)
+    secrets = children.generations(SECRET, passwords.STEM, observed)
     current = passwords.generation_of(user)
     request = lockout.since.isoformat()
     made_by_undo = [
@@ -102,26 +102,28 @@ def _replace_password(
         # Use a generation above all existing Secrets, because the tenant may know any of their passwords.
         number = max(current, *secrets, 0) + 1
         secret = children.child(SECRET, f"{passwords.STEM}{number}", {_MADE_BY: request})
-        return access_pending(what, message, [write(WriteOperation.CREATE, secret)])
+        return access_pending(title, message, [write(WriteOperation.CREATE, secret)])
 
     number = max(made_by_undo)
     if not passwords.applied_password(user):
         # Wait for the first password to be reported. Until then, K-ORC would record a new password without setting it
         # in Keystone.
         return disabling.wait_for_korc(
-            what, "K-ORC has not reported the status of the user's password yet", user, children, seen
+            title, "K-ORC has not reported the status of the user's password yet", user, children, observed
         )
     if current < number:
         replacing = partial(_patch_password, user, number, children)
-        return disabling.update_if_resource_exists(what, message, user, replacing, children, seen)
+        return disabling.update_if_resource_exists(title, message, user, replacing, children, observed)
     if not passwords.is_current_applied(children, user):
-        return disabling.wait_for_korc(what, "Keystone does not have the user's new password yet", user, children, seen)
-    if superseded := passwords.delete_other_generations(children, current, seen):
-        return access_pending(what, message, superseded)
+        return disabling.wait_for_korc(
+            title, "Keystone does not have the user's new password yet", user, children, observed
+        )
+    if superseded := passwords.delete_other_generations(children, current, observed):
+        return access_pending(title, message, superseded)
     return None
 
 
-def _patch_password(user: Child, number: int, children: Manifests, probe: Child | None) -> Write:
+def _patch_password(user: Child, number: int, children: ChildManifests, probe: Child | None) -> Write:
     """Returns the patch that sets this generation's password, and keeps the description that `probe` has read."""
     manual = adoption.manual_changes(user, probe) if probe else {}
     change = {

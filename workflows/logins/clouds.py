@@ -38,7 +38,7 @@ class Cloud:
     ca_file: str = ""
 
     @classmethod
-    def of(cls, plane: ControlPlane, cluster: str = "") -> Cloud:
+    def from_plane(cls, plane: ControlPlane, cluster: str = "") -> Cloud:
         return cls(
             name=plane.cloud_name,
             auth_url=plane.auth_url_from(cluster),

@@ -30,7 +30,7 @@ class ConditionReasons:
     reasons: Mapping[Phase, str]
 
 
-def blocking_state(generations: Generations, state: ChildState, removing: RemovalDecision) -> ChildState | None:
+def blocking_state(generations: Generations, state: ChildState, removal: RemovalDecision) -> ChildState | None:
     """Returns the state to report if the credentials' condition is False, or None if it is True.
 
     `state` is that of the wanted generation. While the live generation works, a successor that is merely waiting leaves
@@ -42,19 +42,19 @@ def blocking_state(generations: Generations, state: ChildState, removing: Remova
     if generations.defect:
         message = f"The current credential (generation {live}) {generations.defect}. {state.message}".strip()
         return replace(state, phase=Phase.WAITING, message=message)
-    if removing.left and revocation_is_overdue(generations):
+    if removal.remaining and revocation_is_overdue(generations):
         message = (
             f"The current credential (generation {live}) works, but a previous credential has not been revoked."
-            f" {describe_pending_work(generations, removing)}"
+            f" {describe_pending_work(generations, removal)}"
         )
         return ChildState(phase=Phase.FAILED, message=message)
 
     deadline = _rotation_deadline(generations)
-    if deadline is None or deadline > generations.seen.now:
+    if deadline is None or deadline > generations.observed.now:
         return None
     expires_at = generations.status.expires_at
     expiry = f"until {rfc3339(expires_at)}" if expires_at else "in the meantime"
-    cause = state.message or describe_pending_work(generations, removing)
+    cause = state.message or describe_pending_work(generations, removal)
     message = (
         f"The rotation has not succeeded after several minutes. The current credential (generation {live}) works"
         f" {expiry}. {cause}"
@@ -62,14 +62,16 @@ def blocking_state(generations: Generations, state: ChildState, removing: Remova
     return ChildState(phase=Phase.FAILED, message=message.strip())
 
 
-def ready_decision(generations: Generations, reporting: ConditionReasons, message: str, waits_for: str) -> Decision:
+def ready_decision(
+    generations: Generations, condition_reasons: ConditionReasons, message: str, waits_for: str
+) -> Decision:
     """Returns the True condition. If `waits_for` describes unfinished work, the order is checked again soon."""
     delete_at = generations.status.previous_delete_at
     if generations.in_grace and delete_at:
         message += (
             f" The previous credential (generation {generations.previous}) will be deleted at {rfc3339(delete_at)}."
         )
-        if generations.live and generations.due:
+        if generations.live and generations.is_due:
             command = f"c5c3-orders rotate --now {generations.terms.order_id}"
             message += (
                 f" The next rotation waits until then. `{command}` rotates now, and revokes all older credentials."
@@ -79,27 +81,27 @@ def ready_decision(generations: Generations, reporting: ConditionReasons, messag
     if waits_for and generations.live:
         dates.append(_rotation_deadline(generations))
     verdict = Verdict(
-        type=reporting.type,
+        type=condition_reasons.type,
         status=True,
-        reason=reporting.reasons[Phase.READY],
+        reason=condition_reasons.reasons[Phase.READY],
         message=f"{message} {waits_for}".strip(),
         requeue_after=WAIT_SECONDS if waits_for else None,
-        until=earliest_future_time(generations.seen.now, *dates),
+        until=earliest_future_time(generations.observed.now, *dates),
     )
-    return Decision(verdict=verdict, linger=korc_is_busy(generations.seen))
+    return Decision(verdict=verdict, linger=korc_is_busy(generations.observed))
 
 
 def ready_message(generations: Generations, login_state: ChildState) -> str:
     """Returns the message of the True condition. It names the live generation, and any obstacle to the next one."""
-    series = generations.terms
+    terms = generations.terms
     sentences = [
-        f"The current credential (generation {generations.live}, id {generations.reported().id}) logs in as"
-        f" {series.holder}."
+        f"The current credential (generation {generations.live}, id {generations.status_to_report().id}) logs in as"
+        f" {terms.holder}."
     ]
-    if series.restriction is not None and series.restriction.text:
-        sentences.append(series.restriction.summary)
-    if series.creation_blocker:
-        sentences.append(series.creation_blocker.message)
+    if terms.restriction is not None and terms.restriction.text:
+        sentences.append(terms.restriction.summary)
+    if terms.creation_blocker:
+        sentences.append(terms.creation_blocker.message)
     if login_state.phase is Phase.FAILED:
         sentences.append(login_state.message)
     sentences.append(leftovers_remark(generations, generations.leftovers_of(generations.live)))
@@ -117,31 +119,31 @@ def leftovers_remark(generations: Generations, leftovers: str | None) -> str:
     )
 
 
-def describe_pending_work(generations: Generations, removing: RemovalDecision) -> str:
+def describe_pending_work(generations: Generations, removal: RemovalDecision) -> str:
     """Describes an unfinished removal, delivery or rotation. Empty if there is none."""
-    if removing.left:
-        return f"The order is waiting for {removing.left[0].removesuffix('.')}."
+    if removal.remaining:
+        return f"The order is waiting for {removal.remaining[0].removesuffix('.')}."
     if generations.previous and not generations.in_grace:
         return (
             f"The previous credential (generation {generations.previous}) is kept, because the delivered Secret still"
             " contains it."
         )
-    if generations.live and generations.wanted != generations.live:
-        return f"Rotating the credential to generation {generations.wanted}."
+    if generations.live and generations.desired != generations.live:
+        return f"Rotating the credential to generation {generations.desired}."
     return ""
 
 
-def korc_is_busy(seen: Observed) -> bool:
+def korc_is_busy(observed: Observed) -> bool:
     """True if K-ORC is at work on any child."""
     # Filter out Secrets, which have no spec.
-    korc_children = (child for child in seen.children.values() if child.spec)
+    korc_children = (child for child in observed.children.values() if child.spec)
     return any(not korc.is_idle(child) for child in korc_children)
 
 
 def revoking_since(generations: Generations) -> datetime | None:
     """Returns the time at which the oldest unfinished revocation began, or None if there is none."""
     times = []
-    for revocation in revocations(generations.terms.children.marks, generations.seen):
+    for revocation in revocations(generations.terms.children.marks, generations.observed):
         if revocation.kind == KORC_APPLICATION_CREDENTIAL:
             times.append(revocation.probe.metadata.creation_timestamp)
     for child in generations.credentials.values():
@@ -151,7 +153,7 @@ def revoking_since(generations: Generations) -> datetime | None:
 
 def revocation_is_overdue(generations: Generations) -> bool:
     deadline = _revocation_deadline(generations)
-    return deadline is not None and deadline <= generations.seen.now
+    return deadline is not None and deadline <= generations.observed.now
 
 
 def _revocation_deadline(generations: Generations) -> datetime | None:
@@ -166,9 +168,9 @@ def _rotation_deadline(generations: Generations) -> datetime | None:
     is counted from one grace period before the live credential expires, when clients begin to lose time to switch.
     """
     status = generations.status
-    is_rotating = generations.wanted != generations.live
+    is_rotating = generations.desired != generations.live
 
-    successor = generations.credentials.get(generations.wanted) if is_rotating else None
+    successor = generations.credentials.get(generations.desired) if is_rotating else None
     if (
         successor is not None
         and korc.http_status(korc.latest_message(successor))
@@ -186,5 +188,5 @@ def _rotation_deadline(generations: Generations) -> datetime | None:
         return None
     # Count from the latest of these times, so that a rotation that could not start earlier still gets the full timeout.
     last_chance = status.expires_at - generations.terms.schedule.grace_period
-    starts = (last_chance, generations.wanted_since, status.previous_delete_at, status.last_rotation)
+    starts = (last_chance, generations.desired_since, status.previous_delete_at, status.last_rotation)
     return max(filter(None, starts)) + korc.REFUSAL_PATIENCE

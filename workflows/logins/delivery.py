@@ -22,10 +22,10 @@ def describe_unreachable_keystone(plane_key: str, location: str) -> str:
     )
 
 
-def layout(keys: tuple[str, ...], leaf: str, waiting: str) -> SecretLayout:
+def layout(keys: tuple[str, ...], leaf: str, waiting_reason: str) -> SecretLayout:
     """Describes the delivery of a login with a `clouds.yaml`. `leaf` is the last segment of its path in OpenBao."""
     path = "openstack/keystone/{namespace}/{order}/service-accounts/" + leaf
-    return SecretLayout(keys=keys, digest_key=DOCUMENT, path=path, waiting=waiting)
+    return SecretLayout(keys=keys, digest_key=DOCUMENT, path=path, waiting_reason=waiting_reason)
 
 
 def check_keystone_reachable(plane: ControlPlane, order: OrderRef) -> Verdict | None:

@@ -26,16 +26,16 @@ _CONF_ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n", "\t": r"\t"
 
 
 def additional_secret_values(
-    cloud: Cloud, login: Mapping[str, str], block: LoginSecretSpec | None, authority: str
+    cloud: Cloud, login: Mapping[str, str], secret_spec: LoginSecretSpec | None, ca_pem: str
 ) -> dict[str, str]:
-    """Returns the values that a Secret gets besides the login: the CA certificate `authority`, and the formats."""
-    keys = {CACERT: authority} if authority else {}
-    formats = block.formats if block else ()
+    """Returns the values that a Secret gets besides the login: the CA certificate `ca_pem`, and the formats."""
+    keys = {CACERT: ca_pem} if ca_pem else {}
+    formats = secret_spec.formats if secret_spec else ()
     if ENV in formats:
         keys |= _environment_variables(cloud, login)
     if CLOUD_CONF in formats:
         ca_file = cloud.ca_file or _CONF_CA_FILE
-        keys[CONF] = _cloud_conf(cloud, login, ca_file if authority else "")
+        keys[CONF] = _cloud_conf(cloud, login, ca_file if ca_pem else "")
     return keys
 
 

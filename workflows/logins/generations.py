@@ -109,33 +109,33 @@ class CredentialTerms(RotationTerms):
     def role_list(self) -> str:
         return ",".join(sorted(self.roles))
 
-    def secret(self, number: int, leftovers: str | None = None) -> dict[str, Any]:
+    def secret(self, generation: int, leftovers: str | None = None) -> dict[str, Any]:
         """Builds the manifest of a generation's Secret, without its data. `leftovers` is the value of `LEFTOVERS`."""
         annotations = None if leftovers is None else {LEFTOVERS: leftovers}
-        return self.children.child(SECRET, f"{VALUE}{number}", annotations)
+        return self.children.child(SECRET, f"{VALUE}{generation}", annotations)
 
-    def credential(self, number: int, imports: RestrictionImports, seen: Observed) -> dict[str, Any]:
+    def credential(self, generation: int, imports: RestrictionImports, observed: Observed) -> dict[str, Any]:
         """Builds the manifest of a generation's K-ORC ApplicationCredential."""
-        secret = seen.of(self.secret(number))
+        secret = observed.get(self.secret(generation))
         secret_uid = secret.metadata.uid[-12:] if secret else ""
         resource: dict[str, Any] = {
             # Include the UIDs of the Secret and the order, so that K-ORC never adopts a credential with a different
             # secret.
-            "description": f"{self.title} generation {number} {secret_uid} {seen.uid}",
+            "description": f"{self.title} generation {generation} {secret_uid} {observed.uid}",
             "userRef": self.user_ref,
             "unrestricted": False,
-            "secretRef": self.children.name(f"{VALUE}{number}"),
+            "secretRef": self.children.name(f"{VALUE}{generation}"),
         }
-        if next_rotation := self.schedule.after(whole_seconds(seen.now)):
+        if next_rotation := self.schedule.after(whole_seconds(observed.now)):
             resource["expiresAt"] = rfc3339(next_rotation + self.schedule.grace_period)
         annotations = {SCOPE: self.scope_digest}
         if self.roles:
             annotations[ROLES] = self.role_list
         if self.restriction is not None:
-            resource |= self.restriction.resource(imports, seen)
+            resource |= self.restriction.resource(imports, observed)
             annotations |= self.restriction.annotations
         body = managed_manifest(
-            self.children, KORC_APPLICATION_CREDENTIAL, f"{CREDENTIAL}{number}", resource, annotations
+            self.children, KORC_APPLICATION_CREDENTIAL, f"{CREDENTIAL}{generation}", resource, annotations
         )
         # Keystone lets users create application credentials only for themselves, so K-ORC authenticates as the user.
         body["spec"]["cloudCredentialsRef"]["secretName"] = self.children.name(LOGIN)
@@ -152,63 +152,65 @@ class Generations(OverlappingRotation):
 
     terms: CredentialTerms
 
-    def id_of(self, number: int) -> str:
-        return self.credentials[number].status.id
+    def id_of(self, generation: int) -> str:
+        return self.credentials[generation].status.id
 
-    def imports(self, number: int) -> RestrictionImports:
-        """Builds the imports that the new generation `number` needs for its roles and access rules."""
+    def imports(self, generation: int) -> RestrictionImports:
+        """Builds the imports that the new `generation` needs for its roles and access rules."""
         if self.terms.restriction is None:
             return RestrictionImports({}, {})
-        return self.terms.restriction.imports(self.terms.children, number, self.credentials.get(self.live), self.seen)
+        return self.terms.restriction.imports(
+            self.terms.children, generation, self.credentials.get(self.live), self.observed
+        )
 
-    def manifest(self, number: int) -> dict[str, Any]:
-        return self.terms.credential(number, self.imports(number), self.seen)
+    def manifest(self, generation: int) -> dict[str, Any]:
+        return self.terms.credential(generation, self.imports(generation), self.observed)
 
-    def expiry_of(self, number: int) -> datetime | None:
-        return korc.credential_expiry(self.credentials[number])
+    def expiry_of(self, generation: int) -> datetime | None:
+        return korc.credential_expiry(self.credentials[generation])
 
-    def switched(self, number: int, at: datetime) -> Self:
+    def with_live_generation(self, generation: int, at: datetime) -> Self:
         # Save the outgoing credential's expiry in the status, because an expired credential is deleted before its
         # replacement is delivered.
         outgoing = self.status.delivered_expires_at or self.status.expires_at
         if self.live and self._live_may_be_rejected:
             outgoing = min(outgoing or at, at)
-        return super().switched(number, at)._with(delivered_expires_at=outgoing)
+        return super().with_live_generation(generation, at)._with(delivered_expires_at=outgoing)
 
-    def reported(self) -> CredentialStatus:
-        return super().reported().model_copy(update={"delivered_expires_at": self._expiry_of_older_delivery})
+    def status_to_report(self) -> CredentialStatus:
+        return super().status_to_report().model_copy(update={"delivered_expires_at": self._expiry_of_older_delivery})
 
     @property
     def _expiry_of_older_delivery(self) -> datetime | None:
         """Returns the expiry of the credential in the delivered Secret, or None if that is the live one."""
-        for number in self.credentials:
-            if self.is_delivered(number):
-                return None if number == self.live else self._usable_until(number)
+        for generation in self.credentials:
+            if self.is_delivered(generation):
+                return None if generation == self.live else self._usable_until(generation)
         return self.status.delivered_expires_at
 
-    def _usable_until(self, number: int) -> datetime | None:
+    def _usable_until(self, generation: int) -> datetime | None:
         """Returns until when clients can use this older generation. A leaked or invalid one is of no further use."""
-        ends = [self.expiry_of(number), self.status.delivered_expires_at]
-        if number <= self.revoked or self.ended(number):
-            ends.append(self.seen.now)
+        ends = [self.expiry_of(generation), self.status.delivered_expires_at]
+        if generation <= self.revoked or self.end_reason(generation):
+            ends.append(self.observed.now)
         return min(filter(None, ends), default=None)
 
     @property
     def _live_may_be_rejected(self) -> bool:
         """True if Keystone probably rejects the live credential, as after the loss of one of its roles."""
-        if self.ended(self.live) or self.live <= self.revoked:
+        if self.end_reason(self.live) or self.live <= self.revoked:
             return True
         return bool(self.live_roles - self.terms.roles) or self._has_other_scope
 
-    def failed(self, number: int) -> bool:
-        return has_failed_permanently(self.credentials[number])
+    def has_failed(self, generation: int) -> bool:
+        return has_failed_permanently(self.credentials[generation])
 
-    def ended(self, number: int) -> str:
-        if self._is_gone(number):
+    def end_reason(self, generation: int) -> str:
+        if self._is_gone(generation):
             return "no longer exists in Keystone"
-        if self.origin(number) is GenerationOrigin.RECREATED:
+        if self.origin(generation) is GenerationOrigin.RECREATED:
             return "was deleted from Keystone, and K-ORC has recreated it with its old secret"
-        return super().ended(number)
+        return super().end_reason(generation)
 
     @property
     def defect(self) -> str:
@@ -224,8 +226,8 @@ class Generations(OverlappingRotation):
         if not (self.terms.names_roles and self.live and self.in_grace):
             return False
         if self.delivered == self.previous:
-            # Clients still have the previous credential, so switching is safe: `switched` keeps its grace period
-            # running.
+            # Clients still have the previous credential, so switching is safe: `with_live_generation` keeps its grace
+            # period running.
             return False
         return not self._certain_defect and self.highest_restored <= self.live
 
@@ -237,14 +239,14 @@ class Generations(OverlappingRotation):
     def _has_passed_trial(self) -> bool:
         return self._still_has_roles(self.live, SUFFICIENT_ROLES)
 
-    def _still_has_roles(self, number: int, annotation: str) -> bool:
+    def _still_has_roles(self, generation: int, annotation: str) -> bool:
         """True if the generation has this annotation, and the user has all roles in it."""
-        recorded = self.credentials[number].metadata.annotations.get(annotation)
+        recorded = self.credentials[generation].metadata.annotations.get(annotation)
         return recorded is not None and self.terms.roles.issuperset(recorded.split(","))
 
     @property
     def _certain_defect(self) -> str:
-        if ended := self.ended(self.live):
+        if ended := self.end_reason(self.live):
             return ended
         if self._is_from_backup(self.live):
             return "was restored from a backup, and may have been revoked since"
@@ -268,77 +270,88 @@ class Generations(OverlappingRotation):
 
         A generation is used up if its child comes from a backup, or if Keystone already has a credential of its name.
         """
-        numbers = [number for number in self.credentials if self._is_name_taken(number) or self._is_from_backup(number)]
+        numbers = [
+            generation
+            for generation in self.credentials
+            if self._is_name_taken(generation) or self._is_from_backup(generation)
+        ]
         return max(numbers, default=0)
 
     @property
     def declared(self) -> int:
         """Returns the generation in the spec, or a higher one that `rotate` has recorded on the login's Secret."""
-        return max(self.terms.declared, read_requested_generation(self.terms.children.own(SECRET, LOGIN, self.seen)))
+        return max(
+            self.terms.spec_generation,
+            read_requested_generation(self.terms.children.find_owned(SECRET, LOGIN, self.observed)),
+        )
 
     @property
     def revoked(self) -> int:
-        return read_revoked_generation(self.terms.children.own(SECRET, LOGIN, self.seen))
+        return read_revoked_generation(self.terms.children.find_owned(SECRET, LOGIN, self.observed))
 
     @property
-    def due(self) -> bool:
+    def is_due(self) -> bool:
         """True if a rotation is due, by the rules of the base class or because the user's roles have changed."""
         has_new_role = not self.terms.names_roles and bool(self.terms.roles - self.live_roles)
         if has_new_role and not self.terms.role_is_pending:
             return True
-        return self._has_lost_role or super().due
+        return self._has_lost_role or super().is_due
 
     @property
-    def wanted(self) -> int:
+    def desired(self) -> int:
         if self.successor_is_trial and not self.defect:
             # The live credential's roles need no further test, so create no new generation during the grace period.
             return self.live
         if self.live:
-            return super().wanted
+            return super().desired
         # The status has no live generation. Use the `LEFTOVERS` annotations to avoid generation numbers that were
         # already skipped.
-        secrets = self.terms.children.generations(SECRET, VALUE, self.seen)
-        after_skipping = [number for number in secrets if self.leftovers_of(number) is not None]
-        return max([super().wanted, *after_skipping])
+        secrets = self.terms.children.generations(SECRET, VALUE, self.observed)
+        after_skipping = [generation for generation in secrets if self.leftovers_of(generation) is not None]
+        return max([super().desired, *after_skipping])
 
     @property
-    def wanted_since(self) -> datetime | None:
+    def desired_since(self) -> datetime | None:
         """Returns the time at which the running rotation began, or None if there is none."""
-        wanted = self.wanted
-        if wanted == self.live:
+        desired_generation = self.desired
+        if desired_generation == self.live:
             return None
         # A rotation starts by creating this Secret, so its creation time is the start time.
-        secret = self.seen.of(self.terms.secret(wanted))
+        secret = self.observed.get(self.terms.secret(desired_generation))
         return secret.metadata.creation_timestamp if secret else None
 
-    def kept(self, wanted: int) -> set[int]:
-        kept = super().kept(wanted) - set(self.with_origin(GenerationOrigin.RECREATED))
-        if wanted > self.live:
+    def kept(self, desired_generation: int) -> set[int]:
+        kept = super().kept(desired_generation) - set(self.with_origin(GenerationOrigin.RECREATED))
+        if desired_generation > self.live:
             # Clients may be using a restored credential, so it stays until K-ORC has looked for it in Keystone.
             kept.update(self.with_origin(GenerationOrigin.UNCHECKED))
             # Keep children that failed with a name conflict until a higher generation is live. Otherwise, their numbers
             # would be tried again.
-            kept.update(number for number in self.credentials if number > self.live and self._is_name_taken(number))
+            kept.update(
+                generation
+                for generation in self.credentials
+                if generation > self.live and self._is_name_taken(generation)
+            )
         return kept
 
-    def is_unusable(self, number: int) -> bool:
+    def is_unusable(self, generation: int) -> bool:
         """True if the credential was deleted in Keystone, lacks its Secret or an import, or is expired or outdated."""
-        if number not in self.credentials:
+        if generation not in self.credentials:
             return False
         if (
-            korc.is_deleted_in_keystone(self.credentials[number])
-            or self._has_other_restriction(number)
-            or self._lacks_import(number)
+            korc.is_deleted_in_keystone(self.credentials[generation])
+            or self._has_other_restriction(generation)
+            or self._lacks_import(generation)
         ):
             return True
-        is_accepted_trial = number > self.live and self.successor_is_trial and bool(self.id_of(number))
-        if is_accepted_trial and not self._still_has_roles(number, ROLES):
+        is_accepted_trial = generation > self.live and self.successor_is_trial and bool(self.id_of(generation))
+        if is_accepted_trial and not self._still_has_roles(generation, ROLES):
             # The trial credential is outdated, because the user has lost another role since it was created.
             return True
-        return super().is_unusable(number)
+        return super().is_unusable(generation)
 
-    def deserves_grace(self, number: int) -> bool:
-        return super().deserves_grace(number) and self.origin(number) is not GenerationOrigin.RECREATED
+    def deserves_grace(self, generation: int) -> bool:
+        return super().deserves_grace(generation) and self.origin(generation) is not GenerationOrigin.RECREATED
 
     @property
     def leftovers(self) -> str | None:
@@ -346,84 +359,84 @@ class Generations(OverlappingRotation):
 
         It returns None if there is no sign of any, and an empty text after a restore that may have left unknown ones.
         """
-        numbers = [number for number in self.credentials if self._is_name_taken(number)]
+        numbers = [generation for generation in self.credentials if self._is_name_taken(generation)]
         # If the live credential's K-ORC object is gone, the credential may remain in Keystone, unless a lockout has
         # revoked it.
         if self.live not in self.credentials and self.live > self.revoked:
             numbers.append(self.live)
         if not numbers and not any(map(self._is_from_backup, self.credentials)):
             return None
-        return ", ".join(self.terms.children.name(f"{CREDENTIAL}{number}") for number in sorted(numbers))
+        return ", ".join(self.terms.children.name(f"{CREDENTIAL}{generation}") for generation in sorted(numbers))
 
-    def leftovers_of(self, number: int) -> str | None:
+    def leftovers_of(self, generation: int) -> str | None:
         """Returns the annotation `LEFTOVERS` of this generation's Secret, or None if it has none."""
-        secret = self.terms.children.own(SECRET, f"{VALUE}{number}", self.seen)
+        secret = self.terms.children.find_owned(SECRET, f"{VALUE}{generation}", self.observed)
         return secret.metadata.annotations.get(LEFTOVERS) if secret else None
 
     def with_origin(self, origin: GenerationOrigin) -> list[int]:
-        return [number for number in self.credentials if self.origin(number) is origin]
+        return [generation for generation in self.credentials if self.origin(generation) is origin]
 
-    def origin(self, number: int) -> GenerationOrigin:
-        if not self._is_from_backup(number):
-            return GenerationOrigin.RECREATED if self._has_new_id(number) else GenerationOrigin.THIS_ORDER
-        if id_ := self.id_of(number):
+    def origin(self, generation: int) -> GenerationOrigin:
+        if not self._is_from_backup(generation):
+            return GenerationOrigin.RECREATED if self._has_new_id(generation) else GenerationOrigin.THIS_ORDER
+        if id_ := self.id_of(generation):
             # A known ID means that K-ORC found the original credential. Any other ID means that it created a new one.
-            was_delivered = id_ in (self.status.id, self.status.previous_id) or self.is_delivered(number)
+            was_delivered = id_ in (self.status.id, self.status.previous_id) or self.is_delivered(generation)
             return GenerationOrigin.RESTORED if was_delivered else GenerationOrigin.RECREATED
 
-        child = self.credentials[number]
+        child = self.credentials[generation]
         korc_has_looked = korc.is_idle(child) or bool(korc.http_status(korc.latest_message(child)))
-        if self._lacks_import(number) and _awaits_only_imports(child):
+        if self._lacks_import(generation) and _awaits_only_imports(child):
             korc_has_looked = True
-        may_work = self.has_secret(number) and not self._is_gone(number) and not self.expired(number)
+        may_work = self.has_secret(generation) and not self._is_gone(generation) and not self.has_expired(generation)
         return GenerationOrigin.UNCHECKED if may_work and not korc_has_looked else GenerationOrigin.RESTORED
 
-    def _has_new_id(self, number: int) -> bool:
+    def _has_new_id(self, generation: int) -> bool:
         """True if the live or the previous generation has another id than the one that was delivered."""
-        delivered_id = {self.previous: self.status.previous_id, self.live: self.status.id}.get(number)
-        if number not in self.credentials or not delivered_id:
+        delivered_id = {self.previous: self.status.previous_id, self.live: self.status.id}.get(generation)
+        if generation not in self.credentials or not delivered_id:
             return False
-        return self.id_of(number) not in ("", delivered_id)
+        return self.id_of(generation) not in ("", delivered_id)
 
-    def _is_from_backup(self, number: int) -> bool:
+    def _is_from_backup(self, generation: int) -> bool:
         """True if the child is marked as restored, or was made for an order with another uid."""
-        child = self.credentials.get(number)
+        child = self.credentials.get(generation)
         if child is None:
             return False
         if RESTORED in child.metadata.annotations:
             return True
         made_for = _UID.search(korc.declared_resource(child).get("description", ""))
         # A description without a UID comes from CobaltCore, and does not indicate a restore.
-        return made_for is not None and made_for[0] != self.seen.uid
+        return made_for is not None and made_for[0] != self.observed.uid
 
-    def _has_other_restriction(self, number: int) -> bool:
+    def _has_other_restriction(self, generation: int) -> bool:
         ordered = self.terms.restriction.text if self.terms.restriction else ""
-        return self.credentials[number].metadata.annotations.get(RESTRICTION, "") != ordered
+        return self.credentials[generation].metadata.annotations.get(RESTRICTION, "") != ordered
 
-    def _lacks_import(self, number: int) -> bool:
+    def _lacks_import(self, generation: int) -> bool:
         """True if K-ORC has not made the credential, and cannot, because one of its imports is gone or has failed."""
-        credential = self.credentials[number]
+        credential = self.credentials[generation]
         if credential.status.id:
             return False
         children = self.terms.children
         for kind, name in referenced_imports(credential):
-            child = children.own(kind, name.removeprefix(children.marks.prefix), self.seen)
+            child = children.find_owned(kind, name.removeprefix(children.marks.prefix), self.observed)
             if child is None or child.deleting or korc.terminal_error(child) or korc.import_found_nothing(child):
                 return True
         return False
 
-    def _is_gone(self, number: int) -> bool:
-        child = self.credentials.get(number)
+    def _is_gone(self, generation: int) -> bool:
+        child = self.credentials.get(generation)
         return child is None or child.deleting or korc.is_deleted_in_keystone(child) or has_failed_permanently(child)
 
-    def _is_name_taken(self, number: int) -> bool:
+    def _is_name_taken(self, generation: int) -> bool:
         """True if Keystone has refused the generation because an earlier credential of this order has its name."""
-        is_new_order = not self.live and self.leftovers_of(number) is None
+        is_new_order = not self.live and self.leftovers_of(generation) is None
         if is_new_order:
             # A new order has no earlier credentials, so a conflict involves someone else's credential and must be
             # reported.
             return False
-        return korc.has_name_conflict(self.credentials[number])
+        return korc.has_name_conflict(self.credentials[generation])
 
     @property
     def live_roles(self) -> frozenset[str]:

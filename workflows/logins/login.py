@@ -18,7 +18,7 @@ from enum import Enum
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_USER, SECRET, Kind
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.children.state import ChildState, Phase, check_foreign
 from workflows.keystone import korc, lookup
 from workflows.keystone.child import force_korc_retry
@@ -49,21 +49,21 @@ class PasswordState(Enum):
 class Login:
     """The user's password login on a project, which K-ORC is to use.
 
-    order_id       the order's workflow id, for suggested commands
-    user_order_id  the workflow id of the order that has created the user
-    content        the fingerprints of the values that the Secret is to have
-    grace_period   that of the order's credentials
-    grants         a text that changes whenever a role of the user is bound
+    order_id        the order's workflow id, for suggested commands
+    user_order_id   the workflow id of the order that has created the user
+    content         the fingerprints of the values that the Secret is to have
+    grace_period    that of the order's credentials
+    grants_version  a text that changes whenever a role of the user is bound
     """
 
-    children: Manifests
+    children: ChildManifests
     order_id: str
     user_order_id: str
     content: Mapping[str, str]
     user_id: str
     project_id: str
     grace_period: timedelta
-    grants: str = ""
+    grants_version: str = ""
     password: PasswordState = PasswordState.CURRENT
 
     @property
@@ -71,22 +71,22 @@ class Login:
         return self.children.child(SECRET, LOGIN)
 
     def digest(self, document: str) -> str:
-        """Returns a hash of `document`, which is the fingerprint of a `clouds.yaml`, and of `grants`.
+        """Returns a hash of `document`, which is the fingerprint of a `clouds.yaml`, and of `grants_version`.
 
         A refused login is recorded under this hash, so it is tried again once the document or the user's roles change.
         """
-        return fingerprint(f"{document}/{self.grants}".encode())[:16]
+        return fingerprint(f"{document}/{self.grants_version}".encode())[:16]
 
-    def refusal(self, seen: Observed) -> RejectedPasswordRetries | None:
+    def rejection_retries(self, observed: Observed) -> RejectedPasswordRetries | None:
         """Returns the refusal that the Secret records, unless its cause is a disabled user or project."""
-        secret = seen.of(self.secret)
+        secret = observed.get(self.secret)
         if secret is None or not password_may_be_wrong(secret):
             return None
-        return RejectedPasswordRetries(secret, self.grace_period, seen)
+        return RejectedPasswordRetries(secret, self.grace_period, observed)
 
 
 def decide_login(
-    login: Login, seen: Observed, *, needed_since: datetime | None = None, revoking: bool = False
+    login: Login, observed: Observed, *, needed_since: datetime | None = None, revoking: bool = False
 ) -> ChildState:
     """Puts the user's login into its Secret, or takes it out while it is unsafe. READY means that K-ORC may use it.
 
@@ -95,43 +95,45 @@ def decide_login(
     needed_since  when a new credential or a revocation began to wait for the login
     revoking      a credential is about to be deleted
     """
-    live = seen.of(login.secret)
+    live = observed.get(login.secret)
     if foreign := check_foreign(live, login.children.marks):
         return foreign
     # `offered` is the fingerprint of the clouds.yaml that K-ORC can currently read, or empty if there is none.
     offered = live.data.get(DOCUMENT, "") if live else ""
     wanted = login.content[DOCUMENT]
-    senders = _children_using_password(login.children, seen)
+    senders = _children_using_password(login.children, observed)
 
     if offered and any(korc.is_authentication_rejected(child) for child in senders):
         # Remove the rejected password from the Secret immediately, because K-ORC would retry it until Keystone locks
         # the user out.
-        return _rejected_state(login, "", seen, _record_refusal(login, offered, seen.now))
+        return _rejected_state(login, "", observed, _record_refusal(login, offered, observed.now))
     if live is not None and not offered and live.metadata.annotations.get(REFUSED) == login.digest(wanted):
         # Keystone has already rejected this exact credential, so look for the cause instead of giving it to K-ORC
         # again.
-        return _diagnose_rejection(login, live, seen)
+        return _diagnose_rejection(login, live, observed)
 
-    if _waits_for_password(login, needed_since, seen.now):
+    if _waits_for_password(login, needed_since, observed.now):
         # Remove the old password only if K-ORC is about to use it, because an unused password cannot cause a failed
         # attempt.
         may_be_sent = bool(senders) or revoking
         writes = (_remove_clouds_yaml(login.secret),) if offered and may_be_sent else ()
         return ChildState(phase=Phase.WAITING, message="Waiting for the user's password to be rotated.", writes=writes)
     if senders and offered != wanted:
-        return _retire_old_password(login, senders, seen, is_offered=bool(offered))
+        return _retire_old_password(login, senders, observed, is_offered=bool(offered))
     return _decide_content(login, live)
 
 
-def withdraw_user_password(children: Manifests, seen: Observed, *, revoking: bool = False) -> tuple[Write, ...]:
+def withdraw_user_password(
+    children: ChildManifests, observed: Observed, *, revoking: bool = False
+) -> tuple[Write, ...]:
     """Returns the patch that removes `clouds.yaml` from the login's Secret, so that K-ORC stops logging in as the user.
 
     There is no patch unless K-ORC is using the login, or is about to use it to delete a credential (`revoking`).
     """
-    live = children.own(SECRET, LOGIN, seen)
+    live = children.find_owned(SECRET, LOGIN, observed)
     if live is None or DOCUMENT not in live.data:
         return ()
-    if revoking or _children_using_password(children, seen):
+    if revoking or _children_using_password(children, observed):
         return (_remove_clouds_yaml(children.child(SECRET, LOGIN)),)
     return ()
 
@@ -154,11 +156,11 @@ def needs_disabled_check(secret: Child | None) -> bool:
     return secret is not None and is_password_rejected(secret) and secret.metadata.annotations.get(CAUSE) != _PASSWORD
 
 
-def _children_using_password(children: Manifests, seen: Observed) -> list[Child]:
+def _children_using_password(children: ChildManifests, observed: Observed) -> list[Child]:
     """Returns the children that use the user's login, and on which K-ORC is at work or reports that it was refused."""
     secret_name = children.name(LOGIN)
     senders = []
-    for child in seen.children.values():
+    for child in observed.children.values():
         credentials_ref = child.spec.get("cloudCredentialsRef") or {}
         if credentials_ref.get("secretName") != secret_name:
             continue
@@ -178,7 +180,7 @@ def _waits_for_password(login: Login, needed_since: datetime | None, now: dateti
     return login.password is PasswordState.CHANGING
 
 
-def _retire_old_password(login: Login, senders: Sequence[Child], seen: Observed, *, is_offered: bool) -> ChildState:
+def _retire_old_password(login: Login, senders: Sequence[Child], observed: Observed, *, is_offered: bool) -> ChildState:
     """Takes an outdated `clouds.yaml` out of the Secret, and waits until K-ORC reports it missing on each of `senders`.
 
     Only then is the new one written. Otherwise a refusal of the old login could be taken for one of the new login.
@@ -189,7 +191,7 @@ def _retire_old_password(login: Login, senders: Sequence[Child], seen: Observed,
         writes: tuple[Write, ...] = (_remove_clouds_yaml(login.secret),)
     else:
         # Make K-ORC retry the children that it has given up on, because they keep their old error until then.
-        writes = tuple(force_korc_retry(child, seen.now) for child in senders if korc.is_idle(child))
+        writes = tuple(force_korc_retry(child, observed.now) for child in senders if korc.is_idle(child))
     return ChildState(
         phase=Phase.WAITING, message="Waiting for K-ORC to stop using the user's previous credential.", writes=writes
     )
@@ -215,22 +217,22 @@ def _record_refusal(login: Login, document: str, now: datetime) -> Write:
     return patch(login.secret, change, log="Keystone rejected authentication as the user")
 
 
-def _diagnose_rejection(login: Login, live: Child, seen: Observed) -> ChildState:
+def _diagnose_rejection(login: Login, live: Child, observed: Observed) -> ChildState:
     """Returns the FAILED state of a refused login, with the writes that find and record the cause.
 
     If the cause was a disabled user or project and both are enabled now, the record is removed, and the login is tried
     again. Otherwise the password counts as the cause.
     """
     recorded_cause = live.metadata.annotations.get(CAUSE, "")
-    refusal = login.refusal(seen)
+    refusal = login.rejection_retries(observed)
     if refusal is not None and (retry := refusal.retry()):
-        return _rejected_state(login, recorded_cause, seen, retry)
+        return _rejected_state(login, recorded_cause, observed, retry)
     if recorded_cause == _PASSWORD:
-        return _rejected_state(login, recorded_cause, seen)
-    user = _import_by_id(login, KORC_USER, login.user_id, seen)
-    project = _import_by_id(login, KORC_PROJECT, login.project_id, seen)
+        return _rejected_state(login, recorded_cause, observed)
+    user = _import_by_id(login, KORC_USER, login.user_id, observed)
+    project = _import_by_id(login, KORC_PROJECT, login.project_id, observed)
     if not (user.ready and project.ready):
-        return _rejected_state(login, recorded_cause, seen, *user.writes, *project.writes)
+        return _rejected_state(login, recorded_cause, observed, *user.writes, *project.writes)
 
     if _is_disabled(user.child):
         cause = "user"
@@ -239,16 +241,16 @@ def _diagnose_rejection(login: Login, live: Child, seen: Observed) -> ChildState
     elif recorded_cause:
         # The user or project has been enabled again. Clear the recorded rejection, so that K-ORC retries.
         lift = patch(login.secret, {"metadata": {"annotations": dict(NO_REFUSAL)}})
-        return _rejected_state(login, recorded_cause, seen, lift)
+        return _rejected_state(login, recorded_cause, observed, lift)
     else:
         cause = _PASSWORD
 
     if cause == recorded_cause:
-        return _rejected_state(login, cause, seen)
-    return _rejected_state(login, cause, seen, annotate(login.secret, CAUSE, cause))
+        return _rejected_state(login, cause, observed)
+    return _rejected_state(login, cause, observed, annotate(login.secret, CAUSE, cause))
 
 
-def _import_by_id(login: Login, kind: Kind, id_: str, seen: Observed) -> ChildState:
+def _import_by_id(login: Login, kind: Kind, id_: str, observed: Observed) -> ChildState:
     """Imports the user or the project by its id. Once the state is ready, its child shows whether that is enabled."""
     children = login.children
     if not lookup.is_importable(id_):
@@ -256,8 +258,8 @@ def _import_by_id(login: Login, kind: Kind, id_: str, seen: Observed) -> ChildSt
         return ChildState(phase=Phase.READY)
     body = children.child(kind, f"{LOGIN}-{kind.kind.lower()}{lookup.PROBE}")
     probe = lookup.with_import_spec(body, children.plane.cred_ref, {"id": id_})
-    state = lookup.confirm_resource_exists(probe, "", children.marks, seen)
-    if state.ready and state.child is not None and not korc.up_to_date(state.child):
+    state = lookup.confirm_resource_exists(probe, "", children.marks, observed)
+    if state.ready and state.child is not None and not korc.is_up_to_date(state.child):
         # Wait for the full status, because the ID alone does not show whether the resource is enabled.
         return ChildState(phase=Phase.WAITING)
     return state
@@ -267,12 +269,12 @@ def _is_disabled(probe: Child | None) -> bool:
     return probe is not None and probe.status.resource.get("enabled") is not True
 
 
-def _rejected_state(login: Login, cause: str, seen: Observed, *writes: Write) -> ChildState:
+def _rejected_state(login: Login, cause: str, observed: Observed, *writes: Write) -> ChildState:
     """Returns the failed state. `cause` is a value of the annotation `CAUSE`, or empty while that is unknown."""
     message = f"Keystone rejected authentication as user {login.user_id} on project {login.project_id} with 401"
     if cause in _DISABLED:
         message += f", because the {cause} is disabled. The order resumes once a Keystone administrator enables it."
-    elif refusal := login.refusal(seen):
+    elif refusal := login.rejection_retries(observed):
         message += f". {refusal.message(login.order_id, login.user_order_id)}"
     else:
         # The rejection is not recorded on the Secret yet, so there is no retry time to report.

@@ -14,7 +14,7 @@ from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_USER, SECRET
-from workflows.children.manifests import Manifests, parse_generation
+from workflows.children.manifests import ChildManifests, parse_generation
 from workflows.children.state import ChildState, Phase, check_foreign, has_apply_write, waiting_for_write
 from workflows.keystone import korc
 from workflows.reconcile.decision import Write, WriteOperation, annotate, write
@@ -43,7 +43,7 @@ SURVIVORS = (
 )
 
 
-def secret(children: Manifests, number: int, *, taken_over: bool = False, uid: str = "") -> dict[str, Any]:
+def secret(children: ChildManifests, generation: int, *, taken_over: bool = False, uid: str = "") -> dict[str, Any]:
     """Builds the manifest of one generation's Secret. The step adds the password when it writes the Secret.
 
     taken_over  the user may exist in Keystone already
@@ -52,7 +52,7 @@ def secret(children: Manifests, number: int, *, taken_over: bool = False, uid: s
     annotations = {MAYBE_RECORDED: "true"} if taken_over else {}
     if uid:
         annotations[ORDER_UID] = uid
-    return children.child(SECRET, f"{STEM}{number}", annotations)
+    return children.child(SECRET, f"{STEM}{generation}", annotations)
 
 
 def generation_of(user: Child) -> int:
@@ -74,50 +74,50 @@ def applied_password(user: Child) -> str:
     return str(user.status.resource.get("appliedPasswordRef") or "")
 
 
-def is_current_applied(children: Manifests, user: Child) -> bool:
+def is_current_applied(children: ChildManifests, user: Child) -> bool:
     """True if K-ORC reports that Keystone has the generation of the password that the User refers to."""
     return applied_password(user) == children.name(f"{STEM}{generation_of(user)}")
 
 
-def is_unusable(children: Manifests, user: Child, delivered: Body, seen: Observed) -> bool:
+def is_unusable(children: ChildManifests, user: Child, delivered_secret: Body, observed: Observed) -> bool:
     """True if the User's current password has to be replaced, because it cannot be delivered or trusted.
 
     That is so if its Secret is lost, if K-ORC may never have set it in Keystone, or if an earlier order has made it.
 
-    delivered  the Secret in the order's namespace
+    delivered_secret  the Secret in the order's namespace
     """
     if not is_current_applied(children, user):
         return False
-    current = seen.of(secret(children, generation_of(user)))
+    current = observed.get(secret(children, generation_of(user)))
     if current is None or not _has_password(current):
         return True
-    return MAYBE_RECORDED in current.metadata.annotations or _is_from_earlier_order(current, delivered, seen)
+    return MAYBE_RECORDED in current.metadata.annotations or _is_from_earlier_order(current, delivered_secret, observed)
 
 
-def has_secret_from_other_order(children: Manifests, seen: Observed) -> bool:
+def has_secret_from_other_order(children: ChildManifests, observed: Observed) -> bool:
     """True if a password's Secret records another order's uid. The step then has to read the delivered Secret too."""
-    return any(_records_another_uid(live, seen) for live in children.generations(SECRET, STEM, seen).values())
+    return any(_records_another_uid(live, observed) for live in children.generations(SECRET, STEM, observed).values())
 
 
-def needs_secret(user: ChildState, live_user: Child | None, applied: ChildState) -> bool:
+def needs_secret(user: ChildState, live_user: Child | None, applied_state: ChildState) -> bool:
     """True if the caller has to run `decide_secret`: the User is about to be written, or waits for its password.
 
     At any other time a lost Secret must not be made again, because it would hold a password that Keystone does not
     have.
     """
-    return has_apply_write(user) or (live_user is not None and not applied.ready)
+    return has_apply_write(user) or (live_user is not None and not applied_state.ready)
 
 
 def decide_secret(
-    children: Manifests, number: int, user: Child | None, seen: Observed, *, adopt: bool = False
+    children: ChildManifests, generation: int, user: Child | None, observed: Observed, *, adopt: bool = False
 ) -> ChildState:
     """Creates or repairs this generation's Secret. The state is ready once the User may refer to it."""
     # A User without an applied password may have been restored from a backup, so it may already exist in Keystone.
     taken_over = adopt if user is None else not applied_password(user)
-    manifest = secret(children, number, taken_over=taken_over, uid=seen.uid)
-    live = seen.of(manifest)
+    manifest = secret(children, generation, taken_over=taken_over, uid=observed.uid)
+    live = observed.get(manifest)
     if live is None:
-        message = f"A new password (generation {number}) is about to be created."
+        message = f"A new password (generation {generation}) is about to be created."
         return ChildState(phase=Phase.WAITING, message=message, writes=(write(WriteOperation.CREATE, manifest),))
     if foreign := check_foreign(live, children.marks):
         return foreign
@@ -133,16 +133,20 @@ def decide_secret(
         message = f"{mention(manifest)} contains no password; generating one."
     else:
         return ChildState(phase=Phase.READY)
-    rewrite = write(WriteOperation.APPLY, manifest, exact=True)
+    rewrite = write(WriteOperation.APPLY, manifest, if_unchanged=True)
     return waiting_for_write(live, message, rewrite)
 
 
-def decide_applied(order: OrderRef, children: Manifests, number: int, user: Child | None, now: datetime) -> ChildState:
+def decide_applied(
+    order: OrderRef, children: ChildManifests, generation: int, user: Child | None, now: datetime
+) -> ChildState:
     """Returns a state that is ready while Keystone has this generation's password, and it has not expired."""
-    name = children.name(f"{STEM}{number}")
+    name = children.name(f"{STEM}{generation}")
     if user is None or applied_password(user) != name:
         detail = f" {korc.quote_latest_message(user)}" if user else ""
-        message = f"The password (generation {number}) has not been applied to the user yet (Secret {name}).{detail}"
+        message = (
+            f"The password (generation {generation}) has not been applied to the user yet (Secret {name}).{detail}"
+        )
         return ChildState(phase=Phase.WAITING, message=message, child=user)
 
     expiry = korc.password_expiry(user)
@@ -163,69 +167,76 @@ def has_expired(user: Child, now: datetime) -> bool:
     return expiry is not None and expiry <= now
 
 
-def is_rotation_rejected(children: Manifests, user: Child, seen: Observed) -> bool:
+def is_rotation_rejected(children: ChildManifests, user: Child, observed: Observed) -> bool:
     """True if Keystone has refused the User's next password for minutes, while the applied one has not expired."""
     is_changing = bool(applied_password(user)) and not is_current_applied(children, user)
-    if not is_changing or has_expired(user, seen.now):
+    if not is_changing or has_expired(user, observed.now):
         return False
     if korc.http_status(korc.latest_message(user)) is None:
         # An error without an HTTP status means that Keystone did not respond, which is not a rejection.
         return False
-    next_secret = seen.of(secret(children, generation_of(user)))
+    next_secret = observed.get(secret(children, generation_of(user)))
     created_at = next_secret.metadata.creation_timestamp if next_secret else None
-    return created_at is not None and seen.now - created_at >= korc.REFUSAL_PATIENCE
+    return created_at is not None and observed.now - created_at >= korc.REFUSAL_PATIENCE
 
 
 def tidy_secrets(
-    children: Manifests, number: int, user: ChildState, applied: ChildState, delivered: Body, seen: Observed
+    children: ChildManifests,
+    generation: int,
+    user: ChildState,
+    applied_state: ChildState,
+    delivered_secret: Body,
+    observed: Observed,
 ) -> tuple[Write, ...]:
-    """Returns the writes that delete all password Secrets but generation `number`, and record the order's uid on it.
+    """Returns the writes that delete all password Secrets but `generation`, and record the order's uid on it.
 
     The others are deleted once Keystone has this password, or while there is no User. The uid is recorded once the User
     is ready too.
     """
     writes: tuple[Write, ...] = ()
-    if applied.ready or seen.of(children.child(KORC_USER, "user")) is None:
-        writes += delete_other_generations(children, number, seen)
-    if applied.ready and user.ready:
-        writes += _record_uid(children, number, delivered, seen)
+    if applied_state.ready or observed.get(children.child(KORC_USER, "user")) is None:
+        writes += delete_other_generations(children, generation, observed)
+    if applied_state.ready and user.ready:
+        writes += _record_uid(children, generation, delivered_secret, observed)
     return writes
 
 
-def delete_other_generations(children: Manifests, number: int, seen: Observed) -> tuple[Write, ...]:
+def delete_other_generations(children: ChildManifests, number: int, observed: Observed) -> tuple[Write, ...]:
     """Deletes the Secrets of all other generations. Call it once this one is applied, or while there is no User.
 
     This includes later generations, which a former User may have left. Future rotations must not reuse their passwords.
     """
     return tuple(
         write(WriteOperation.DELETE, secret(children, other))
-        for other, live in children.generations(SECRET, STEM, seen).items()
+        for other, live in children.generations(SECRET, STEM, observed).items()
         if other != number and not live.deleting
     )
 
 
-def _record_uid(children: Manifests, number: int, delivered: Body, seen: Observed) -> tuple[Write, ...]:
-    live = children.own(SECRET, f"{STEM}{number}", seen)
-    if live is None or live.deleting or live.metadata.annotations.get(ORDER_UID, "") == seen.uid:
+def _record_uid(
+    children: ChildManifests, generation: int, delivered_secret: Body, observed: Observed
+) -> tuple[Write, ...]:
+    live = children.find_owned(SECRET, f"{STEM}{generation}", observed)
+    if live is None or live.deleting or live.metadata.annotations.get(ORDER_UID, "") == observed.uid:
         return ()
-    if _is_from_earlier_order(live, delivered, seen):
+    if _is_from_earlier_order(live, delivered_secret, observed):
         # Do not mark an earlier order's password as ours, because it is about to be replaced.
         return ()
-    return (annotate(secret(children, number), ORDER_UID, seen.uid),)
+    return (annotate(secret(children, generation), ORDER_UID, observed.uid),)
 
 
-def _records_another_uid(live: Child, seen: Observed) -> bool:
-    return live.metadata.annotations.get(ORDER_UID, seen.uid) != seen.uid
+def _records_another_uid(live: Child, observed: Observed) -> bool:
+    return live.metadata.annotations.get(ORDER_UID, observed.uid) != observed.uid
 
 
-def _is_from_earlier_order(live: Child, delivered: Body, seen: Observed) -> bool:
+def _is_from_earlier_order(live: Child, delivered_body: Body, observed: Observed) -> bool:
     """True if an earlier order of the same name has made the password in `live`, so that it has to be replaced.
 
-    It is False if this order's `delivered` Secret has that password already, as after a restore.
+    It is False if this order's `delivered_body` Secret has that password already, as after a restore.
     """
-    if not _records_another_uid(live, seen):
+    if not _records_another_uid(live, observed):
         return False
-    delivered_secret = seen.of(delivered)
+    delivered_secret = observed.get(delivered_body)
     return delivered_secret is None or delivered_secret.data.get("password") != live.data.get("password")
 
 

@@ -49,17 +49,17 @@ class RejectedPasswordRetries:
 
     secret: Child
     grace_period: timedelta
-    seen: Observed
+    observed: Observed
 
     @property
     def next_try(self) -> datetime | None:
         """Returns the time of the next automatic retry, or None if no retries are left."""
         if self._retries >= _MOST_RETRIES:
             return None
-        if self._refused_at is None:
-            return self.seen.now
+        if self._rejected_at is None:
+            return self.observed.now
         seconds = self.grace_period.total_seconds() // (_MOST_RETRIES + 1)
-        return self._refused_at + max(timedelta(seconds=seconds), _SHORTEST_PAUSE)
+        return self._rejected_at + max(timedelta(seconds=seconds), _SHORTEST_PAUSE)
 
     def retry(self) -> Write | None:
         """Returns a patch that clears the Secret's `refused-login` annotations, so that K-ORC logs in again.
@@ -67,7 +67,7 @@ class RejectedPasswordRetries:
         It returns None until a retry is due or a resync requests one.
         """
         annotations: dict[str, str | None] = dict(NO_REFUSAL)
-        if self.next_try is not None and self.next_try <= self.seen.now:
+        if self.next_try is not None and self.next_try <= self.observed.now:
             annotations[_RETRIES] = f"{self._retries + 1} for {self._digest}"
         elif not self._is_resynced:
             return None
@@ -89,11 +89,11 @@ class RejectedPasswordRetries:
     @property
     def _is_resynced(self) -> bool:
         """True if this reconciliation is a manual resync that began after the last rejection."""
-        resync_at = self.seen.resync_at
-        return resync_at is not None and (self._refused_at is None or self._refused_at < resync_at)
+        resync_at = self.observed.resync_at
+        return resync_at is not None and (self._rejected_at is None or self._rejected_at < resync_at)
 
     @property
-    def _refused_at(self) -> datetime | None:
+    def _rejected_at(self) -> datetime | None:
         return parse_rfc3339(self.secret.metadata.annotations.get(REFUSED_AT, ""))
 
     @property

@@ -16,7 +16,7 @@ from typing import Any
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ROLE, KORC_SERVICE, Kind
 from workflows.api.orders.keystoneapplicationcredential import AccessRule
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.keystone import korc
 from workflows.keystone.manifests import import_manifest
 from workflows.reconcile.observed import Body, Observed, fingerprint
@@ -71,28 +71,31 @@ class Restriction:
             parts.append("spec.accessRules")
         return f"It is restricted to {' and '.join(parts)}." if parts else ""
 
-    def imports(self, children: Manifests, number: int, live: Child | None, seen: Observed) -> RestrictionImports:
-        """Builds the imports of generation `number`. `live` is the child of the live generation."""
-        roles = {role: _import_manifest(children, KORC_ROLE, number, "name", role) for role in self.roles}
+    def imports(
+        self, children: ChildManifests, generation: int, live: Child | None, observed: Observed
+    ) -> RestrictionImports:
+        """Builds the imports of `generation`. `live` is the child of the live generation."""
+        roles = {role: _import_manifest(children, KORC_ROLE, generation, "name", role) for role in self.roles}
         services = {
-            rule.service: _import_manifest(children, KORC_SERVICE, number, "type", rule.service) for rule in self.rules
+            rule.service: _import_manifest(children, KORC_SERVICE, generation, "type", rule.service)
+            for rule in self.rules
         }
         for kind, name in referenced_imports(live) if live else ():
             suffix = name.removeprefix(children.marks.prefix)
-            child = children.own(kind, suffix, seen)
-            if child is None or child.deleting or not korc.up_to_date(child):
+            child = children.find_owned(kind, suffix, observed)
+            if child is None or child.deleting or not korc.is_up_to_date(child):
                 continue
             filter_ = korc.import_filter(child)
             if filter_.get("type") in services:
                 services[filter_["type"]] = import_manifest(children, kind, suffix, filter_)
         return RestrictionImports(roles, services)
 
-    def resource(self, imports: RestrictionImports, seen: Observed) -> dict[str, Any]:
+    def resource(self, imports: RestrictionImports, observed: Observed) -> dict[str, Any]:
         """Returns the fields for the `spec.resource` of a credential whose imports have resolved."""
         resource: dict[str, Any] = {}
         # Deduplicate the roles by ID. Several spellings can match one role, and Keystone returns 409 if a credential
         # lists a role twice.
-        by_id = {role.status.id: role.metadata.name for role in map(seen.of, imports.roles.values()) if role}
+        by_id = {role.status.id: role.metadata.name for role in map(observed.get, imports.roles.values()) if role}
         if self.roles:
             resource["roleRefs"] = sorted(by_id.values())
         if self.rules:
@@ -118,6 +121,6 @@ def lacks_role(credential: Child) -> bool:
     return "unassigned role" in message or "Could not find role" in message
 
 
-def _import_manifest(children: Manifests, kind: Kind, number: int, field: str, value: str) -> Body:
-    suffix = f"{IMPORT}{kind.kind.lower()}-v{number}-{fingerprint(value.encode())[:12]}"
+def _import_manifest(children: ChildManifests, kind: Kind, generation: int, field: str, value: str) -> Body:
+    suffix = f"{IMPORT}{kind.kind.lower()}-v{generation}-{fingerprint(value.encode())[:12]}"
     return import_manifest(children, kind, suffix, {field: value})

@@ -35,19 +35,19 @@ def was_restriction_pruned(generations: Generations) -> bool:
     restriction = generations.terms.restriction
     if restriction is None or restriction.text:
         return False
-    current = (child for number, child in generations.credentials.items() if number >= generations.live)
+    current = (child for generation, child in generations.credentials.items() if generation >= generations.live)
     return str(restriction.order_generation) in (child.metadata.annotations.get(ORDER_GENERATION) for child in current)
 
 
-def await_imports(generations: Generations, number: int) -> ChildState | None:
-    """Creates the imports of the new generation `number`. Returns None once all have resolved."""
-    states = [_decide_import(generations, body) for body in generations.imports(number).all]
+def await_imports(generations: Generations, generation: int) -> ChildState | None:
+    """Creates the imports of the new `generation`. Returns None once all have resolved."""
+    states = [_decide_import(generations, body) for body in generations.imports(generation).all]
     worst = worst_unready_state(states)
     if worst is None:
         return None
     state = replace(
         worst,
-        message=f"Credential generation {number} cannot be created yet. {worst.message}",
+        message=f"Credential generation {generation} cannot be created yet. {worst.message}",
         writes=writes_of(states),
     )
     if state.phase is not Phase.FAILED:
@@ -60,8 +60,8 @@ def await_imports(generations: Generations, number: int) -> ChildState | None:
 
 
 def _decide_import(generations: Generations, body: Body) -> ChildState:
-    seen = generations.seen
-    state = decide_child(body, generations.terms.children.marks, seen)
+    observed = generations.observed
+    state = decide_child(body, generations.terms.children.marks, observed)
     child = state.child
     if child is None or child.deleting or state.ready or state.phase is Phase.REFUSED:
         return state
@@ -82,25 +82,25 @@ def _decide_import(generations: Generations, body: Body) -> ChildState:
         message = (
             f"Keystone has more than one {sought}. Remove it from {field}, or ask the platform team to keep only one."
         )
-    elif child.status.id and not child.status.conditions and korc.age(child, seen.now) > korc.RESPONSE_TIME:
+    elif child.status.id and not child.status.conditions and korc.age(child, observed.now) > korc.RESPONSE_TIME:
         message = (
             f"K-ORC has found the {sought} ({child.status.id}) for {field}, but cannot report it. The usual cause is a"
             " description that is too long for K-ORC. Ask the platform team to shorten it to 255 characters."
         )
         # Recreate a stale import to retry it, because K-ORC's own backoff grows to about 15 minutes.
-        return ChildState(phase=Phase.FAILED, message=message, writes=repeat_if_stale(body, child, seen))
+        return ChildState(phase=Phase.FAILED, message=message, writes=repeat_if_stale(body, child, observed))
     else:
         return state
     return ChildState(phase=Phase.FAILED, message=message, writes=state.writes)
 
 
-def check_missing_role(generations: Generations, number: int) -> ChildState | None:
-    """Returns the failed state if the user lacks a role of generation `number`. K-ORC keeps trying by itself."""
+def check_missing_role(generations: Generations, generation: int) -> ChildState | None:
+    """Returns the failed state if the user lacks a role of `generation`. K-ORC keeps trying by itself."""
     restriction = generations.terms.restriction
-    if restriction is None or not lacks_role(generations.credentials[number]):
+    if restriction is None or not lacks_role(generations.credentials[generation]):
         return None
     message = (
-        f"Keystone rejected credential generation {number}, because {generations.terms.holder} lacks a role in"
+        f"Keystone rejected credential generation {generation}, because {generations.terms.holder} lacks a role in"
         f" spec.roles ({', '.join(restriction.roles)}). Order that role with a KeystoneRoleAssignment, or correct"
         " spec.roles."
     )
@@ -154,32 +154,32 @@ def update_annotations(generations: Generations) -> tuple[Write, ...]:
     The live one records each role that is bound later, so that its removal is noticed too. A refused one records the
     roles of now, and that write makes K-ORC try again at once.
     """
-    series = generations.terms
-    if series.restriction is None or not series.restriction.text:
+    terms = generations.terms
+    if terms.restriction is None or not terms.restriction.text:
         return ()
     writes = []
-    for number, child in generations.credentials.items():
+    for generation, child in generations.credentials.items():
         annotations = child.metadata.annotations
-        if child.deleting or RESTRICTION not in annotations or number < generations.live:
+        if child.deleting or RESTRICTION not in annotations or generation < generations.live:
             continue
-        wanted = {ORDER_GENERATION: str(series.restriction.order_generation)}
-        if number == generations.live and series.names_roles:
-            wanted[ROLES] = ",".join(sorted(series.roles | generations.live_roles))
+        wanted = {ORDER_GENERATION: str(terms.restriction.order_generation)}
+        if generation == generations.live and terms.names_roles:
+            wanted[ROLES] = ",".join(sorted(terms.roles | generations.live_roles))
         elif lacks_role(child):
-            wanted[ROLES] = series.role_list
+            wanted[ROLES] = terms.role_list
         if not wanted.items() <= annotations.items():
             writes.append(patch(reference_to(child), {"metadata": {"annotations": wanted}}))
     return tuple(writes)
 
 
-def remove_unused_imports(generations: Generations, wanted: int) -> RemovalDecision:
+def remove_unused_imports(generations: Generations, desired_generation: int) -> RemovalDecision:
     """Removes the imports that no credential refers to, and that the next generation does not need."""
     children = generations.terms.children
     used = {name for child in generations.credentials.values() for _, name in referenced_imports(child)}
-    if wanted != generations.live:
-        used |= {body["metadata"]["name"] for body in generations.imports(wanted).all}
+    if desired_generation != generations.live:
+        used |= {body["metadata"]["name"] for body in generations.imports(desired_generation).all}
 
     def keeps(name: str) -> bool:
         return name in used or not name.startswith(children.name(IMPORT))
 
-    return decide_removal(CHILDREN, children.marks, children.plane, generations.seen, keeps)
+    return decide_removal(CHILDREN, children.marks, children.plane, generations.observed, keeps)

@@ -13,7 +13,7 @@ from enum import Enum
 
 from workflows.api.child import Child
 from workflows.api.rotation import Schedule, whole_seconds
-from workflows.children.manifests import Manifests, read_revoked_generation
+from workflows.children.manifests import ChildManifests, read_revoked_generation
 from workflows.keystone import korc
 from workflows.logins import passwords
 from workflows.reconcile.decision import Write
@@ -45,26 +45,32 @@ class RotationDelay:
         return f"{'scheduled' if scheduled else 'requested'} password rotation waits until {self.until}"
 
 
-def delay_until_writable(unwritable: str) -> RotationDelay | None:
+def delay_until_writable(dry_run_error: str) -> RotationDelay | None:
     """Returns the delay for this reason why a Secret cannot be written. None if the reason is empty."""
-    if not unwritable:
+    if not dry_run_error:
         return None
-    return RotationDelay(f"the next password can be delivered. {unwritable.removesuffix('.')}", FROZEN_SECONDS)
+    return RotationDelay(f"the next password can be delivered. {dry_run_error.removesuffix('.')}", FROZEN_SECONDS)
 
 
 def rotation_cause(
-    children: Manifests, user: Child, delivered: Body, seen: Observed, *, requested: bool, scheduled: bool
+    children: ChildManifests,
+    user: Child,
+    delivered_secret: Body,
+    observed: Observed,
+    *,
+    requested: bool,
+    scheduled: bool,
 ) -> RotationCause:
     """Returns the first reason for which this K-ORC User needs a new password.
 
-    delivered  the Secret in the order's namespace
-    requested  the kind's annotation or spec asks for a new password
-    scheduled  the result of `is_due`
+    delivered_secret  the Secret in the order's namespace
+    requested         the kind's annotation or spec asks for a new password
+    scheduled         the result of `is_due`
     """
     if not passwords.applied_password(user):
         # Wait until K-ORC reports a first password, because it may record that password without setting it in Keystone.
         return RotationCause.NONE
-    if passwords.is_unusable(children, user, delivered, seen):
+    if passwords.is_unusable(children, user, delivered_secret, observed):
         # Check this before a request, because a requested rotation may wait in order to protect the current password.
         return RotationCause.UNUSABLE
     if requested:
@@ -107,10 +113,15 @@ def before_expiry(user: Child, set_at: datetime | None) -> datetime | None:
     return whole_seconds(expiry - life / 5)
 
 
-def is_due(children: Manifests, user: Child, at: datetime | None, reported: int | None, now: datetime) -> bool:
-    """True if the rotation that is scheduled for `at` may begin. `reported` is the generation in the order's status."""
+def is_due(
+    children: ChildManifests, user: Child, at: datetime | None, status_generation: int | None, now: datetime
+) -> bool:
+    """True if the rotation that is scheduled for `at` may begin.
+
+    `status_generation` is the generation in the order's status.
+    """
     if at is None or at > now:
         return False
     # Wait until Keystone has the current password and the order's status reports it. Until then, `at` refers to the
     # rotation that has just happened.
-    return reported == passwords.generation_of(user) and passwords.is_current_applied(children, user)
+    return status_generation == passwords.generation_of(user) and passwords.is_current_applied(children, user)

@@ -70,65 +70,65 @@ class ServerReport:
 NOTHING_REPORTED = ServerReport()
 
 
-def decide_credential(order: DatabaseOrder, seen: Observed, report: ServerReport = NOTHING_REPORTED) -> Decision:
+def decide_credential(order: DatabaseOrder, observed: Observed, report: ServerReport = NOTHING_REPORTED) -> Decision:
     """Returns `DatabaseReady`, the status and the next writes."""
-    requests = _record_requests(order, seen, report)
+    requests = _record_requests(order, observed, report)
     fields = {"roleName": order.role_name}
-    if revoked_up_to := _recorded_annotation(order, seen, REVOKED_UP_TO):
+    if revoked_up_to := _recorded_annotation(order, observed, REVOKED_UP_TO):
         fields["credentialsRevokedUpTo"] = revoked_up_to
 
     obstacle = (
-        _check_children(order, seen)
-        or _check_login(order, seen)
-        or _check_age(order, seen)
-        or _check_access(order, seen, report.dropped_user)
+        _check_children(order, observed)
+        or _check_login(order, observed)
+        or _check_age(order, observed)
+        or _check_access(order, observed, report.dropped_user)
     )
     if obstacle is not None:
         return replace(obstacle, fields=fields, writes=obstacle.writes or requests)
 
     message = f"Schema {order.schema_name!r} exists, and OpenBao role {order.role_name} issues credentials for it."
-    postponed_to = _refresh_postponed_to(order, seen)
+    postponed_to = _refresh_postponed_to(order, observed)
     if postponed_to is not None:
         message += (
             f" The annotation {REFRESH} was used recently, so the next requested refresh is postponed until"
             f" {rfc3339(postponed_to)}."
         )
-    if report.lost_at is not None and seen.now < report.lost_at + LOSS_REPORTED:
+    if report.lost_at is not None and observed.now < report.lost_at + LOSS_REPORTED:
         message += f" {_describe_loss(report.lost_at)}"
     if report.lost_key:
         message += f" {_describe_missing_owner_comment(order, report.lost_key)}"
-    if revoked_up_to and revoked_up_to == _recorded_annotation(order, seen, CONNECTIONS_LEFT):
-        message += f" {_recorded_annotation(order, seen, CONNECTIONS_REMARK) or OPEN_CONNECTIONS}"
+    if revoked_up_to and revoked_up_to == _recorded_annotation(order, observed, CONNECTIONS_LEFT):
+        message += f" {_recorded_annotation(order, observed, CONNECTIONS_REMARK) or OPEN_CONNECTIONS}"
     verdict = Verdict(
         type=reasons.DATABASE_READY,
         status=True,
         reason=reasons.PROVISIONED,
         message=message,
-        until=earliest_future_time(seen.now, _overdue_at(order, seen), postponed_to),
+        until=earliest_future_time(observed.now, _overdue_at(order, observed), postponed_to),
     )
     return Decision(verdict=verdict, writes=requests, fields={**fields, "databaseName": order.schema_name})
 
 
-def new_requests(order: DatabaseOrder, seen: Observed) -> dict[str, str]:
+def new_requests(order: DatabaseOrder, observed: Observed) -> dict[str, str]:
     """Returns the annotations for the requests of a new credential that the ExternalSecret has not recorded yet.
 
     `REVOKED_UP_TO` among them may be written only after the revocation.
     """
-    recorded = _annotations(order, seen)
+    recorded = _annotations(order, observed)
     if recorded is None:
         return {}
     requests = {REFRESH: order.refresh, REPLACES: order.replaces, REVOKED_UP_TO: order.revokes}
-    if _refresh_postponed_to(order, seen) is not None:
+    if _refresh_postponed_to(order, observed) is not None:
         del requests[REFRESH]
     return {key: value for key, value in requests.items() if value and value != recorded.get(key)}
 
 
-def must_revoke(order: DatabaseOrder, seen: Observed) -> bool:
+def must_revoke(order: DatabaseOrder, observed: Observed) -> bool:
     """True if the order requests a revocation that the ExternalSecret does not record as done.
 
     The record prevents a second revocation, which would end the new credential too.
     """
-    return bool(order.revokes) and order.revokes != _recorded_annotation(order, seen, REVOKED_UP_TO)
+    return bool(order.revokes) and order.revokes != _recorded_annotation(order, observed, REVOKED_UP_TO)
 
 
 def revocation_due() -> Decision:
@@ -140,21 +140,21 @@ def revocation_due() -> Decision:
     return Decision(verdict=verdict)
 
 
-def has_fetched(order: DatabaseOrder, seen: Observed) -> bool:
+def has_fetched(order: DatabaseOrder, observed: Observed) -> bool:
     """True if the ExternalSecret reports that its last fetch has succeeded."""
-    external_secret = seen.of(manifests.external_secret(order))
+    external_secret = observed.get(manifests.external_secret(order))
     return external_secret is not None and is_condition_true(external_secret.status.conditions, "Ready")
 
 
-def refresh_time(order: DatabaseOrder, seen: Observed) -> str:
+def refresh_time(order: DatabaseOrder, observed: Observed) -> str:
     """Returns the time of the last fetch, or an empty string before the first."""
-    external_secret = seen.of(manifests.external_secret(order))
+    external_secret = observed.get(manifests.external_secret(order))
     return external_secret.status.refresh_time if external_secret else ""
 
 
-def has_login(order: DatabaseOrder, seen: Observed) -> bool:
+def has_login(order: DatabaseOrder, observed: Observed) -> bool:
     """True if the Secret that External Secrets writes has a user name and a password."""
-    secret = seen.of(manifests.credentials(order))
+    secret = observed.get(manifests.credentials(order))
     return secret is not None and all(secret.data.get(key) for key in LOGIN_KEYS)
 
 
@@ -168,17 +168,17 @@ def report_waiting(reason: str, message: str) -> Decision:
     return Decision(verdict=not_ready(reasons.DATABASE_READY, reason, message, WAIT_SECONDS))
 
 
-def _check_children(order: DatabaseOrder, seen: Observed) -> Decision | None:
+def _check_children(order: DatabaseOrder, observed: Observed) -> Decision | None:
     """Creates Database, generator and ExternalSecret in this order. Each waits until the one before is Ready."""
     marks = manifests.marks(order.ref, order.uid)
-    live_database = seen.of(manifests.database(order))
+    live_database = observed.get(manifests.database(order))
     for body, reason in (
         (manifests.database(order, live_database), reasons.WAITING_FOR_DATABASE),
         (manifests.generator(order), reasons.WAITING_FOR_CREDENTIALS),
         (manifests.external_secret(order), reasons.WAITING_FOR_CREDENTIALS),
     ):
         # Only the generator has optional fields: OpenBao's namespaces, which come from the secret store.
-        state = decide_against_manifest(body, marks, seen, prune=body["kind"] == VAULT_DYNAMIC_SECRET)
+        state = decide_against_manifest(body, marks, observed, prune=body["kind"] == VAULT_DYNAMIC_SECRET)
         if not state.ready or state.child is None:
             return _report_outdated_child(body, reason, state)
         if body["kind"] == VAULT_DYNAMIC_SECRET:
@@ -186,7 +186,7 @@ def _check_children(order: DatabaseOrder, seen: Observed) -> Decision | None:
             continue
         if not is_condition_true(state.child.status.conditions, "Ready"):
             # Report an overdue refresh ahead of the controller's message, because the credential is about to expire.
-            return _check_age(order, seen) or _report_unready_child(order, body, reason, state)
+            return _check_age(order, observed) or _report_unready_child(order, body, reason, state)
     return None
 
 
@@ -213,35 +213,35 @@ def _report_unready_child(order: DatabaseOrder, body: Body, reason: str, state: 
     return replace(report_waiting(reason, f"{message}."), linger=True)
 
 
-def _check_login(order: DatabaseOrder, seen: Observed) -> Decision | None:
-    if has_login(order, seen):
+def _check_login(order: DatabaseOrder, observed: Observed) -> Decision | None:
+    if has_login(order, observed):
         return None
     secret = manifests.credentials(order)
-    fault = "is missing the username or password" if seen.of(secret) else "has not been created yet"
+    fault = "is missing the username or password" if observed.get(secret) else "has not been created yet"
     message = f"{mention(secret)} {fault} (from {creds_path(order.role_name)})."
     return replace(report_waiting(reasons.WAITING_FOR_CREDENTIALS, message), linger=True)
 
 
-def _check_age(order: DatabaseOrder, seen: Observed) -> Decision | None:
-    overdue_at = _overdue_at(order, seen)
-    if overdue_at is None or seen.now < overdue_at:
+def _check_age(order: DatabaseOrder, observed: Observed) -> Decision | None:
+    overdue_at = _overdue_at(order, observed)
+    if overdue_at is None or observed.now < overdue_at:
         return None
     message = (
-        f"{mention(manifests.external_secret(order))} was last refreshed at {refresh_time(order, seen)}, and its"
+        f"{mention(manifests.external_secret(order))} was last refreshed at {refresh_time(order, observed)}, and its"
         " credential expires two days after that. Check that External Secrets is running, and see the ExternalSecret's"
         " events."
     )
     return report_waiting(reasons.REFRESH_OVERDUE, message)
 
 
-def _check_access(order: DatabaseOrder, seen: Observed, dropped_user: str) -> Decision | None:
+def _check_access(order: DatabaseOrder, observed: Observed, dropped_user: str) -> Decision | None:
     """Waits for another user if the fetched one has lost its access, and requests that fetch once."""
-    secret = seen.of(manifests.credentials(order))
+    secret = observed.get(manifests.credentials(order))
     assert secret is not None, "`_check_login` has passed"
     user = secret.data["username"]
     body = manifests.external_secret(order)
     message = f"The delivered user was revoked or dropped in MariaDB. {mention(body)} has not fetched a new one yet."
-    if user == _recorded_annotation(order, seen, REVOKED):
+    if user == _recorded_annotation(order, observed, REVOKED):
         return replace(report_waiting(reasons.WAITING_FOR_CREDENTIALS, message), linger=True)
     if user == dropped_user:
         request = annotate(body, REVOKED, user)
@@ -264,14 +264,14 @@ def _describe_missing_owner_comment(order: DatabaseOrder, key: str) -> str:
     )
 
 
-def _record_requests(order: DatabaseOrder, seen: Observed, report: ServerReport) -> tuple[Write, ...]:
+def _record_requests(order: DatabaseOrder, observed: Observed, report: ServerReport) -> tuple[Write, ...]:
     """Returns the patch of the ExternalSecret that passes the order's requests on to External Secrets."""
-    annotations = new_requests(order, seen)
+    annotations = new_requests(order, observed)
     if not annotations:
         return ()
     if REFRESH in annotations:
-        annotations[REFRESH_PASSED_ON] = rfc3339(seen.now)
-    secret = seen.of(manifests.credentials(order))
+        annotations[REFRESH_PASSED_ON] = rfc3339(observed.now)
+    secret = observed.get(manifests.credentials(order))
     if REVOKED_UP_TO in annotations and secret is not None and secret.data.get("username"):
         # Record the revoked database user, so that the order is not Ready until External Secrets has fetched a new one.
         annotations[REVOKED] = secret.data["username"]
@@ -281,28 +281,28 @@ def _record_requests(order: DatabaseOrder, seen: Observed, report: ServerReport)
     return (patch(manifests.external_secret(order), {"metadata": {"annotations": annotations}}),)
 
 
-def _refresh_postponed_to(order: DatabaseOrder, seen: Observed) -> datetime | None:
+def _refresh_postponed_to(order: DatabaseOrder, observed: Observed) -> datetime | None:
     """Returns when a new value of the annotation `REFRESH` is served, if it has come too soon after the last one."""
-    if not order.refresh or order.refresh == _recorded_annotation(order, seen, REFRESH):
+    if not order.refresh or order.refresh == _recorded_annotation(order, observed, REFRESH):
         return None
-    last = parse_rfc3339(_recorded_annotation(order, seen, REFRESH_PASSED_ON) or "")
-    if last is None or seen.now >= last + REFRESH_PAUSE:
+    last = parse_rfc3339(_recorded_annotation(order, observed, REFRESH_PASSED_ON) or "")
+    if last is None or observed.now >= last + REFRESH_PAUSE:
         return None
     return last + REFRESH_PAUSE
 
 
-def _annotations(order: DatabaseOrder, seen: Observed) -> dict[str, str] | None:
+def _annotations(order: DatabaseOrder, observed: Observed) -> dict[str, str] | None:
     """Returns the annotations of the order's ExternalSecret. None if that is missing or foreign."""
-    external_secret = seen.of(manifests.external_secret(order))
-    if external_secret is None or not manifests.marks(order.ref, order.uid).own(external_secret.metadata):
+    external_secret = observed.get(manifests.external_secret(order))
+    if external_secret is None or not manifests.marks(order.ref, order.uid).owns(external_secret.metadata):
         return None
     return external_secret.metadata.annotations
 
 
-def _recorded_annotation(order: DatabaseOrder, seen: Observed, annotation: str) -> str | None:
-    return (_annotations(order, seen) or {}).get(annotation)
+def _recorded_annotation(order: DatabaseOrder, observed: Observed, annotation: str) -> str | None:
+    return (_annotations(order, observed) or {}).get(annotation)
 
 
-def _overdue_at(order: DatabaseOrder, seen: Observed) -> datetime | None:
-    refreshed_at = parse_rfc3339(refresh_time(order, seen))
+def _overdue_at(order: DatabaseOrder, observed: Observed) -> datetime | None:
+    refreshed_at = parse_rfc3339(refresh_time(order, observed))
     return refreshed_at + timedelta(seconds=OVERDUE_SECONDS) if refreshed_at else None

@@ -20,7 +20,7 @@ from workflows.api.rotation import Lifetime
 from workflows.api.secret import URL
 from workflows.delivery.address import Address
 from workflows.delivery.mariadb import service
-from workflows.delivery.secret import WantedSecret, decide_secret
+from workflows.delivery.secret import DesiredSecret, decide_secret
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.mariadbdatabase.schema import CHARACTER_SET
@@ -104,13 +104,13 @@ def wants_url(spec: MariaDBDatabaseSpec) -> bool:
     return spec.secret is not None and URL in spec.secret.formats
 
 
-def url(order: DatabaseOrder, to: Address, user: bytes, password: bytes, *, tls: bool) -> str:
+def url(order: DatabaseOrder, address: Address, user: bytes, password: bytes, *, tls: bool) -> str:
     """Returns the URL for SQLAlchemy and oslo.db. It contains the password, so only activities call this function."""
     query = {"charset": CHARACTER_SET}
     if tls and order.spec.secret is not None and order.spec.secret.ca_file:
         query["ssl_ca"] = order.spec.secret.ca_file
     login = f"{quote(user, safe='')}:{quote(password, safe='')}"
-    return f"mysql+pymysql://{login}@{to}/{order.schema_name}?{urlencode(query, safe='/')}"
+    return f"mysql+pymysql://{login}@{address}/{order.schema_name}?{urlencode(query, safe='/')}"
 
 
 def decide_delivery(order: DatabaseOrder, content: SecretContent, live: Child | None) -> Decision:
@@ -122,31 +122,33 @@ def decide_delivery(order: DatabaseOrder, content: SecretContent, live: Child | 
         message = f"{mention(manifests.credentials(order))} is missing the username or password."
         return _report_waiting(reasons.WAITING_FOR_CREDENTIALS, message)
 
-    wanted = WantedSecret(
+    desired = DesiredSecret(
         order=order.ref,
         marks=manifests.marks(order.ref, order.uid),
         body=manifests.delivered_secret_manifest(order),
         data=content.data,
         credential_keys=KEYS,
     )
-    undelivered = decide_secret(wanted, live, waiting=reasons.WAITING_FOR_CREDENTIALS, log="credential delivered")
-    return undelivered or _report_delivered(order, wanted, content)
+    undelivered = decide_secret(
+        desired, live, waiting_reason=reasons.WAITING_FOR_CREDENTIALS, log="credential delivered"
+    )
+    return undelivered or _report_delivered(order, desired, content)
 
 
-def _report_delivered(order: DatabaseOrder, wanted: WantedSecret, content: SecretContent) -> Decision:
-    to = content.address
+def _report_delivered(order: DatabaseOrder, desired: DesiredSecret, content: SecretContent) -> Decision:
+    address = content.address
     keys = (*KEYS, *(key for key in (CA, URL_KEY) if key in content.data))
     status = MariaDBDatabaseStatus(
-        host=to.host,
-        port=to.port,
+        host=address.host,
+        port=address.port,
         credentials_refreshed_at=content.refreshed_at,
-        secret_name=wanted.body["metadata"]["name"],
+        secret_name=desired.body["metadata"]["name"],
         secret_keys=keys,
     )
     fields = {key: value for key, value in status.model_dump(mode="json", by_alias=True).items() if value}
     message = (
-        f"{mention(wanted.body)} contains {', '.join(keys)}. The database address for this cluster is"
-        f" {to.host}:{to.port}."
+        f"{mention(desired.body)} contains {', '.join(keys)}. The database address for this cluster is"
+        f" {address.host}:{address.port}."
     )
     if warning := _describe_unenforced_tls(order):
         message += f" {warning}"
@@ -186,9 +188,9 @@ def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Live
     reported = MariaDBDatabaseStatus.read(status)
     return LiveCredential(
         generation=_unix_time(reported.credentials_refreshed_at),
-        revoked=_unix_time(reported.credentials_revoked_up_to),
+        revoked_generation=_unix_time(reported.credentials_revoked_up_to),
         caveat=f"{connections} {_OBJECTS_STAY}",
-        in_doubt=connections != _CLOSED_CONNECTIONS,
+        revocation_unconfirmed=connections != _CLOSED_CONNECTIONS,
     )
 
 

@@ -22,7 +22,7 @@ def _ca_secrets(plane: ControlPlane) -> Iterator[Location]:
 
 PLANE_USE = PlaneRequirements(
     gates=(gates.require_dynamic_credentials,),
-    ignores=(
+    ignored_fields=(
         "region",
         "korc",
         "services.keystone.public_endpoint",
@@ -30,7 +30,7 @@ PLANE_USE = PlaneRequirements(
         "infrastructure.messaging",
         "infrastructure.published_messaging_endpoint",
     ),
-    remote_only=("infrastructure.published_database_endpoint",),
+    remote_only_fields=("infrastructure.published_database_endpoint",),
     secrets=_ca_secrets,
     awaits={
         AwaitedDependency.NAME: (reasons.COLLISION,),

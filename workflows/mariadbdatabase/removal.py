@@ -76,10 +76,10 @@ class SchemaClaim(Model):
 
 def decide_schema_disposition(ref: OrderRef, order: ObservedOrder, claim: SchemaClaim | None) -> SchemaDisposition:
     """Decides whether the schema of a deleted order is dropped, and by whom."""
-    retains = MariaDBDatabaseSpec.model_validate(order.spec).effective_policy == RETAIN
+    retain = MariaDBDatabaseSpec.model_validate(order.spec).effective_policy == RETAIN
     # An order without an OpenBao role has never received a credential for the schema.
     was_served = bool(order.status.get("roleName"))
-    if retains and was_served:
+    if retain and was_served:
         return SchemaDisposition.KEPT
     if claim is None:
         # A provisioned order without a claim was taken over from CobaltCore, so its schema has no ownership key.
@@ -89,11 +89,11 @@ def decide_schema_disposition(ref: OrderRef, order: ObservedOrder, claim: Schema
 
     # Detect a schema that belongs to an earlier order with the same name, and that this order has never used.
     is_earlier_orders = not was_served and claim.key != order.uid
-    if is_earlier_orders and (retains or claim.retained):
+    if is_earlier_orders and (retain or claim.retained):
         return SchemaDisposition.KEPT
     if not claim.key:
         return SchemaDisposition.UNKEYED
-    if retains:
+    if retain:
         # The order never received a credential, so its schema has no data to retain.
         return SchemaDisposition.DROP_IF_EMPTY
     return SchemaDisposition.DROP
@@ -104,39 +104,41 @@ def decide_children(
     spec: MariaDBDatabaseSpec,
     marks: OwnershipMarks,
     plane: ControlPlane | None,
-    seen: Observed,
-    fate: SchemaDisposition,
+    observed: Observed,
+    disposition: SchemaDisposition,
 ) -> RemovalDecision:
     """Removes these children as `decide_removal` does, but sets a Database's `cleanupPolicy` before deleting it."""
-    removing = decide_removal(children, marks, plane, seen)
-    policies = [write for database in own_databases(marks, seen) for write in _set_policy(spec, database, fate)]
+    decision = decide_removal(children, marks, plane, observed)
+    policies = [
+        write for database in own_databases(marks, observed) for write in _set_policy(spec, database, disposition)
+    ]
     # Delete the ExternalSecret and the generator first. The Database may be on an unreachable cluster, and a failed
     # write skips all later writes.
     first_kinds = (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)
-    before = [write for write in removing.writes if write.kind in first_kinds]
-    after = [write for write in removing.writes if write.kind not in first_kinds]
-    return replace(removing, writes=(*before, *policies, *after))
+    before = [write for write in decision.writes if write.kind in first_kinds]
+    after = [write for write in decision.writes if write.kind not in first_kinds]
+    return replace(decision, writes=(*before, *policies, *after))
 
 
-def protect_schema_from_drop(marks: OwnershipMarks, seen: Observed) -> RemovalDecision:
+def protect_schema_from_drop(marks: OwnershipMarks, observed: Observed) -> RemovalDecision:
     """Keeps the schema of a live order whose Database was deleted by hand, if mariadb-operator has not dropped it yet.
 
     The operator may get to it hours later, and would then drop whichever schema has the name.
     """
     writes = [
         patch(reference_to(database), {"spec": {"cleanupPolicy": manifests.SKIP}}, log="its schema is kept")
-        for database in own_databases(marks, seen)
+        for database in own_databases(marks, observed)
         if database.deleting and database.spec.get("cleanupPolicy") != manifests.SKIP
     ]
     return RemovalDecision(writes=tuple(writes))
 
 
-def own_databases(marks: OwnershipMarks, seen: Observed) -> list[Child]:
-    return [child for child in seen.of_kind(DATABASE) if marks.sweeps(DATABASE, child.metadata)]
+def own_databases(marks: OwnershipMarks, observed: Observed) -> list[Child]:
+    return [child for child in observed.of_kind(DATABASE) if marks.may_sweep(DATABASE, child.metadata)]
 
 
-def _set_policy(spec: MariaDBDatabaseSpec, database: Child, fate: SchemaDisposition) -> tuple[Write, ...]:
-    wanted = manifests.cleanup_policy(spec) if fate is SchemaDisposition.UNKEYED else manifests.SKIP
+def _set_policy(spec: MariaDBDatabaseSpec, database: Child, disposition: SchemaDisposition) -> tuple[Write, ...]:
+    wanted = manifests.cleanup_policy(spec) if disposition is SchemaDisposition.UNKEYED else manifests.SKIP
     if database.spec.get("cleanupPolicy") == wanted:
         return ()
     if database.deleting and wanted != manifests.SKIP:
@@ -168,10 +170,10 @@ def describe_missing_certificate(plane_namespace: str) -> str:
     )
 
 
-def describe_users_without_lease(schema_name: str, delivered: bytes) -> str:
+def describe_users_without_lease(schema_name: str, delivered_user: bytes) -> str:
     return (
         "database users to be locked manually, because OpenBao has no lease for them."
-        f" {users.describe_lock(schema_name, delivered)}"
+        f" {users.describe_lock(schema_name, delivered_user)}"
     )
 
 

@@ -48,9 +48,15 @@ def _broker_location(plane: ControlPlane) -> Iterator[Location]:
 
 PLANE_USE = PlaneRequirements(
     gates=(require_managed_broker,),
-    ignores=("region", "korc", "services", "infrastructure.database", "infrastructure.published_database_endpoint"),
+    ignored_fields=(
+        "region",
+        "korc",
+        "services",
+        "infrastructure.database",
+        "infrastructure.published_database_endpoint",
+    ),
     follows={RABBITMQ_CLUSTER: _broker_location},
-    nested={RABBITMQ_CLUSTER: cluster.watched_tls_secrets},
+    nested_secrets={RABBITMQ_CLUSTER: cluster.watched_tls_secrets},
 )
 
 
@@ -77,30 +83,30 @@ class LoginResult:
 class BrokerReport:
     """Holds what the broker has reported about the vhost and its users. A user is given by its generation.
 
-    error      why the management API has not answered. If it is set, only `logins` means anything
-    tags       the vhost's tags; None if the broker has no such vhost
-    foreign    the vhost belongs to another order with the same hash
-    protected  an administrator has protected the vhost from deletion
-    permitted  the users that have a permission in this vhost and in no other, which makes them the order's own. In a
-               foreign vhost, only those that have a User object of the order
-    narrowed   those of them whose permission is less than the declared one
-    others     foreign users that have the name of a generation, as far as they were looked up
-    connected  the replaced users that have a connection
-    logins     the results of the logins that were tried
+    error            why the management API has not answered. If it is set, only `logins` means anything
+    tags             the vhost's tags; None if the broker has no such vhost
+    is_foreign       the vhost belongs to another order with the same hash
+    is_protected     an administrator has protected the vhost from deletion
+    permitted_users  the users that have a permission in this vhost and in no other, which makes them the order's own.
+                     In a foreign vhost, only those that have a User object of the order
+    narrowed_users   those of them whose permission is less than the declared one
+    foreign_users    foreign users that have the name of a generation, as far as they were looked up
+    connected_users  the replaced users that have a connection
+    logins           the results of the logins that were tried
     """
 
     error: str = ""
     tags: frozenset[str] | None = None
-    foreign: bool = False
-    protected: bool = False
-    permitted: frozenset[int] = frozenset()
-    narrowed: frozenset[int] = frozenset()
-    others: frozenset[int] = frozenset()
-    connected: frozenset[int] = frozenset()
+    is_foreign: bool = False
+    is_protected: bool = False
+    permitted_users: frozenset[int] = frozenset()
+    narrowed_users: frozenset[int] = frozenset()
+    foreign_users: frozenset[int] = frozenset()
+    connected_users: frozenset[int] = frozenset()
     logins: Mapping[int, LoginResult] = field(default_factory=dict)
 
     @property
     def needs_repair(self) -> bool:
         """True if the broker has lost a vhost, user or permission, which the operator then has to declare again."""
         lost = (LoginState.NO_USER, LoginState.NO_VHOST, LoginState.NO_PERMISSION)
-        return bool(self.narrowed) or any(login.state in lost for login in self.logins.values())
+        return bool(self.narrowed_users) or any(login.state in lost for login in self.logins.values())

@@ -24,23 +24,27 @@ _MANAGED_TAGS = "c5c3.io/managed-tags"
 """Annotation of a User that has had management access. It stays after the access is removed."""
 
 
-def new_user(users: UserGenerations, number: int) -> dict[str, Any]:
+def new_user(users: UserGenerations, generation: int) -> dict[str, Any]:
     """Returns the manifest for creating a generation's User."""
-    user = users.terms.topology.user(number)
-    user["metadata"]["annotations"] = {MADE_FOR: users.seen.uid}
+    user = users.terms.topology.user(generation)
+    user["metadata"]["annotations"] = {MADE_FOR: users.observed.uid}
     if users.terms.management_access:
         user["metadata"]["annotations"][_MANAGED_TAGS] = "true"
         user["spec"]["tags"] = list(_TAGS)
     return user
 
 
-def pending_changes(users: UserGenerations, kept: set[int]) -> list[ChildState]:
-    """Returns the state of each User in `kept` whose access in the broker may differ from the spec."""
-    states = [_check_user(users, number, user) for number, user in sorted(users.credentials.items()) if number in kept]
+def pending_changes(users: UserGenerations, kept_generations: set[int]) -> list[ChildState]:
+    """Returns the state of each User in `kept_generations` whose access in the broker may differ from the spec."""
+    states = [
+        _check_user(users, generation, user)
+        for generation, user in sorted(users.credentials.items())
+        if generation in kept_generations
+    ]
     return [state for state in states if state is not None]
 
 
-def _check_user(users: UserGenerations, number: int, user: Child) -> ChildState | None:
+def _check_user(users: UserGenerations, generation: int, user: Child) -> ChildState | None:
     wants_access = users.terms.management_access
     is_managed = _MANAGED_TAGS in user.metadata.annotations
     if not wants_access and not is_managed:
@@ -49,12 +53,12 @@ def _check_user(users: UserGenerations, number: int, user: Child) -> ChildState 
     tags = _TAGS if wants_access else None
     needs_patch = not is_managed or (user.spec.get("tags") or None) != tags
     # A new generation is not waited for, because it becomes live only after its User is ready.
-    is_pending = number <= users.live and user.status.observed_generation != user.metadata.generation
+    is_pending = generation <= users.live and user.status.observed_generation != user.metadata.generation
     if not needs_patch and not is_pending:
         return None
 
-    name = users.id_of(number)
-    if not users.has_secret(number):
+    name = users.id_of(generation)
+    if not users.has_secret(generation):
         # The topology operator rejects every change of a User whose password Secret is missing.
         if wants_access:
             return None

@@ -39,26 +39,28 @@ from workflows.reconcile.observed import Observed, mention, reference_to
 
 def belongs_to_another_order(topology: Topology, live: Child | None) -> bool:
     """True if another order with the same name and hash has this Vhost. Its users would be taken for strays."""
-    if live is None or topology.children.marks.own(live.metadata):
+    if live is None or topology.children.marks.owns(live.metadata):
         return False
     return order_from_labels(RABBITMQ_VHOST.kind, live.metadata.labels) is not None
 
 
-def decide_users(topology: Topology, kept: Collection[int], answers: BrokerReport, seen: Observed) -> RemovalDecision:
-    """Decides on removing the generations that are not in `kept`, and the order's users that have no child (strays).
+def decide_users(
+    topology: Topology, kept_generations: Collection[int], report: BrokerReport, observed: Observed
+) -> RemovalDecision:
+    """Decides on removing all but `kept_generations`, and the order's users that have no child (strays).
 
     Call it only if the broker has answered.
     """
     children = topology.children
-    users = children.generations(BROKER_USER, USER, seen)
-    strays = children.generations(BROKER_USER, STRAY, seen)
+    users = children.generations(BROKER_USER, USER, observed)
+    strays = children.generations(BROKER_USER, STRAY, observed)
     writes: list[Write] = []
     left: list[str] = []
-    leaving = [user for number, user in users.items() if number not in kept]
+    leaving = [user for generation, user in users.items() if generation not in kept_generations]
 
-    for number in sorted(answers.permitted - {*users, *strays, *kept}):
-        writes += _create_for_stray(topology, number, seen)
-        left.append(f"user {topology.user_name(number)!r} to be removed from the broker")
+    for generation in sorted(report.permitted_users - {*users, *strays, *kept_generations}):
+        writes += _create_for_stray(topology, generation, observed)
+        left.append(f"user {topology.user_name(generation)!r} to be removed from the broker")
     for stray in strays.values():
         state = state_of(stray)
         if stray.deleting or state.ready:
@@ -68,110 +70,119 @@ def decide_users(topology: Topology, kept: Collection[int], answers: BrokerRepor
             left.append(f"{mention(reference_to(stray))} to be reconciled: {state.message}")
 
     # Delete a Permission and a password Secret only after both their User object and the RabbitMQ user are gone.
-    in_use = {*kept, *users, *strays, *answers.permitted}
+    in_use = {*kept_generations, *users, *strays, *report.permitted_users}
     for kind, stem in ((BROKER_PERMISSION, PERMISSION), (SECRET, PASSWORD)):
-        leaving += [child for number, child in children.generations(kind, stem, seen).items() if number not in in_use]
-    for number, secret in children.generations(SECRET, STRAY, seen).items():
-        if number not in strays and number not in answers.permitted:
+        leaving += [
+            child
+            for generation, child in children.generations(kind, stem, observed).items()
+            if generation not in in_use
+        ]
+    for generation, secret in children.generations(SECRET, STRAY, observed).items():
+        if generation not in strays and generation not in report.permitted_users:
             leaving.append(secret)
 
     # Keep Secrets while temporary Users exist. Children are selected by name, and such a User has the same name as its
     # Secret.
     declared = (USERS, PERMISSIONS) if strays else (USERS, PERMISSIONS, SECRETS)
     names = {child.metadata.name for child in leaving}
-    removing = decide_removal(declared, children.marks, children.plane, seen, lambda name: name not in names)
+    removal = decide_removal(declared, children.marks, children.plane, observed, lambda name: name not in names)
     return RemovalDecision(
-        writes=(*writes, *removing.writes), left=(*left, *removing.left), linger=bool(left) or removing.linger
+        writes=(*writes, *removal.writes), remaining=(*left, *removal.remaining), linger=bool(left) or removal.linger
     )
 
 
-def describe_open_connections(bus: BrokerCluster) -> tuple[str, ...]:
+def describe_open_connections(broker: BrokerCluster) -> tuple[str, ...]:
     """Returns what has to happen before deleted users count as disconnected. The text continues "Waiting for ...".
 
     RabbitMQ closes a deleted user's connections once, and skips the nodes that it cannot reach. Its list of connections
     is no proof, because it can keep the entries of such a user's closed connections forever.
     """
-    if bus.lacks_replica:
+    if broker.lacks_replica:
         return (
-            f"all replicas of {bus} to be ready, because an unreachable node keeps a deleted user's connections open",
+            f"all replicas of {broker} to be ready, because an unreachable node keeps a deleted user's connections"
+            " open",
         )
     return ()
 
 
-def decide_lost_vhost(topology: Topology, answers: BrokerReport, seen: Observed) -> RemovalDecision | None:
+def decide_lost_vhost(topology: Topology, report: BrokerReport, observed: Observed) -> RemovalDecision | None:
     """Creates the Vhost again if it is lost, while a user of the order still shows that the vhost is the order's.
 
     Call it before the users are removed. Afterwards, the vhost looks like one that an earlier order has retained.
     """
-    if answers.foreign or not answers.permitted:
+    if report.is_foreign or not report.permitted_users:
         return None
-    if seen.of(topology.vhost()) is not None or BROKER_VHOST in seen.unserved:
+    if observed.get(topology.vhost()) is not None or BROKER_VHOST in observed.missing_crds:
         return None
     left = f"the Vhost object for vhost {topology.vhost_name!r} to be recreated"
-    return RemovalDecision(writes=(write(WriteOperation.CREATE, topology.new_vhost({})),), left=(left,), linger=True)
+    return RemovalDecision(
+        writes=(write(WriteOperation.CREATE, topology.new_vhost({})),), remaining=(left,), linger=True
+    )
 
 
-def _create_for_stray(topology: Topology, number: int, seen: Observed) -> list[Write]:
+def _create_for_stray(topology: Topology, generation: int, observed: Observed) -> list[Write]:
     """Creates the Secret, and then the User, whose deletion removes a stray from the broker."""
-    for body in (topology.secret(number, STRAY), topology.user(number, STRAY)):
-        if seen.of(body) is None:
+    for body in (topology.secret(generation, STRAY), topology.user(generation, STRAY)):
+        if observed.get(body) is None:
             return [write(WriteOperation.CREATE, body, log="removing a stray vhost user generation")]
     return []
 
 
 def decide_vhost(
-    topology: Topology, answers: BrokerReport | None, seen: Observed, *, drop: bool, served: bool
+    topology: Topology, report: BrokerReport | None, observed: Observed, *, drop: bool, was_provisioned: bool
 ) -> RemovalDecision:
     """Gives the child (the Vhost) the order's deletion policy and deletes it, which drops or retains the vhost.
 
-    answers  what the broker has reported; None if the plane or the RabbitmqCluster is gone
-    drop     the order's policy is Delete
-    served   the order's status names the vhost. If not, a vhost of that name was retained by an earlier order
+    report           what the broker has reported; None if the plane or the RabbitmqCluster is gone
+    drop             the order's policy is Delete
+    was_provisioned  the order's status names the vhost. If not, a vhost of that name was retained by an earlier order
     """
     children = topology.children
-    live = children.own(BROKER_VHOST, "vhost", seen)
+    live = children.find_owned(BROKER_VHOST, "vhost", observed)
     # If the broker no longer exists, treat it as having no vhost.
-    broker = answers or BrokerReport()
+    broker = report or BrokerReport()
     in_broker = broker.tags is not None
     tagged = not topology.missing_tags(broker.tags or ())
 
-    if broker.foreign:
-        return _leave_foreign_vhost(topology, live, seen)
+    if broker.is_foreign:
+        return _leave_foreign_vhost(topology, live, observed)
 
     if live is None:
         # The Vhost object was deleted manually, but the vhost is still in RabbitMQ. Recreate the object, because only
         # the topology operator deletes or tags a vhost. The common tag proves that an order created it.
-        is_own = served and TAG in (broker.tags or ())
+        is_own = was_provisioned and TAG in (broker.tags or ())
         if is_own and (drop or not tagged):
-            return _recreate(topology, seen, drop=drop)
+            return _recreate(topology, observed, drop=drop)
         return RemovalDecision()
 
     # Write the deletion policy before deleting the Vhost, because the topology operator reads it at deletion.
     change = _spec_to_drop(live) if drop else _spec_to_retain(topology, live, needs_tags=in_broker and not tagged)
     if change:
         update = patch(reference_to(live), {"spec": change})
-        return RemovalDecision(writes=(update,), left=("the vhost's deletion policy to be applied",))
+        return RemovalDecision(writes=(update,), remaining=("the vhost's deletion policy to be applied",))
 
     # Wait until the topology operator has reconciled the Vhost. Otherwise, the deletion policy would have no effect.
-    state = decide_child(topology.vhost(), children.marks, seen)
+    state = decide_child(topology.vhost(), children.marks, observed)
     if in_broker and not live.deleting and not _may_delete(live, state, drop=drop, tagged=tagged):
-        return RemovalDecision(left=(f"{mention(topology.vhost())} to be reconciled: {state.message}",), linger=True)
+        return RemovalDecision(
+            remaining=(f"{mention(topology.vhost())} to be reconciled: {state.message}",), linger=True
+        )
 
     # Explain the wait, because RabbitMQ does not delete a protected vhost and the topology operator does not report
     # that.
-    if drop and live.deleting and broker.protected:
+    if drop and live.deleting and broker.is_protected:
         protected = (
             f"vhost {topology.vhost_name!r} to be deleted: it is protected_from_deletion. Ask the RabbitMQ"
             " administrator to remove that protection, or set spec.deletionPolicy to Retain"
         )
-        return RemovalDecision(left=(protected,))
+        return RemovalDecision(remaining=(protected,))
 
-    return decide_removal((VHOSTS,), children.marks, children.plane, seen)
+    return decide_removal((VHOSTS,), children.marks, children.plane, observed)
 
 
-def decide_tags(topology: Topology, seen: Observed) -> RemovalDecision:
+def decide_tags(topology: Topology, observed: Observed) -> RemovalDecision:
     """Adds the missing tags to the Vhost without the broker's answers, and lingers until they are declared."""
-    live = topology.children.own(BROKER_VHOST, "vhost", seen)
+    live = topology.children.find_owned(BROKER_VHOST, "vhost", observed)
     if live is None or live.deleting:
         return RemovalDecision()
     if change := _spec_to_retain(topology, live, needs_tags=True):
@@ -179,23 +190,23 @@ def decide_tags(topology: Topology, seen: Observed) -> RemovalDecision:
     return RemovalDecision(linger=not state_of(live).ready)
 
 
-def _leave_foreign_vhost(topology: Topology, live: Child | None, seen: Observed) -> RemovalDecision:
+def _leave_foreign_vhost(topology: Topology, live: Child | None, observed: Observed) -> RemovalDecision:
     """Removes the order's own Vhost object, if it has one, so that another order's vhost stays in the broker."""
     if live is not None and _policy_of(live) != "retain":
         update = patch(reference_to(live), {"spec": {"deletionPolicy": "retain"}})
-        return RemovalDecision(writes=(update,), left=("the vhost's deletion policy to be applied",))
-    return decide_removal((VHOSTS,), topology.children.marks, topology.children.plane, seen)
+        return RemovalDecision(writes=(update,), remaining=("the vhost's deletion policy to be applied",))
+    return decide_removal((VHOSTS,), topology.children.marks, topology.children.plane, observed)
 
 
-def _recreate(topology: Topology, seen: Observed, *, drop: bool) -> RemovalDecision:
+def _recreate(topology: Topology, observed: Observed, *, drop: bool) -> RemovalDecision:
     """Creates the Vhost with its tags and the order's policy. A later decision deletes it again."""
-    name_is_taken = seen.of(topology.vhost()) is not None
-    if name_is_taken or BROKER_VHOST in seen.unserved:
+    name_is_taken = observed.get(topology.vhost()) is not None
+    if name_is_taken or BROKER_VHOST in observed.missing_crds:
         # Leave the vhost in RabbitMQ: the Vhost cannot be recreated, because its name is taken or its CRD is missing.
         return RemovalDecision()
     left = f"vhost {topology.vhost_name!r} to be {'removed from' if drop else 'tagged in'} the broker"
     vhost = topology.new_vhost({}, "delete" if drop else "retain")
-    return RemovalDecision(writes=(write(WriteOperation.CREATE, vhost),), left=(left,), linger=True)
+    return RemovalDecision(writes=(write(WriteOperation.CREATE, vhost),), remaining=(left,), linger=True)
 
 
 def _may_delete(live: Child, state: ChildState, *, drop: bool, tagged: bool) -> bool:

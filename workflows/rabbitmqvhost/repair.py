@@ -43,22 +43,22 @@ class Obstacle:
         return not_ready(reasons.VHOST_READY, self.reason, self.message, requeue_after)
 
 
-def check_login(users: UserGenerations, number: int) -> Obstacle | None:
+def check_login(users: UserGenerations, generation: int) -> Obstacle | None:
     """Returns None if this generation's login has opened the vhost, and its permission is complete."""
     topology = users.terms.topology
-    answers = users.terms.answers
-    name = topology.user_name(number)
-    login = answers.logins.get(number)
+    report = users.terms.report
+    name = topology.user_name(generation)
+    login = report.logins.get(generation)
     if login is None:
         return Obstacle(reasons.WAITING_FOR_BROKER, f"The password of user {name!r} has not been verified yet.")
 
     match login.state:
-        case LoginState.OPEN if number in answers.narrowed:
+        case LoginState.OPEN if generation in report.narrowed_users:
             message = (
                 f"The permissions of user {name!r} in vhost {topology.vhost_name!r} were reduced in the broker and are"
                 " being restored."
             )
-            return Obstacle(reasons.LOGIN_REFUSED, message, _redeclare(topology.permission(number), users.seen))
+            return Obstacle(reasons.LOGIN_REFUSED, message, _redeclare(topology.permission(generation), users.observed))
         case LoginState.OPEN:
             return None
         case LoginState.UNKNOWN:
@@ -66,34 +66,37 @@ def check_login(users: UserGenerations, number: int) -> Obstacle | None:
         case LoginState.UNSUPPORTED:
             return Obstacle(reasons.NOT_SUPPORTED, login.message)
         case LoginState.NO_USER:
-            lost = topology.user(number)
+            lost = topology.user(generation)
         case LoginState.NO_VHOST:
             lost = topology.vhost()
         case LoginState.NO_PERMISSION:
-            lost = topology.permission(number)
+            lost = topology.permission(generation)
     message = (
         f"User {name!r} cannot connect to vhost {topology.vhost_name!r}, so its access is being restored. RabbitMQ:"
         f" {login.message}"
     )
-    return Obstacle(reasons.LOGIN_REFUSED, message, _redeclare(lost, users.seen))
+    return Obstacle(reasons.LOGIN_REFUSED, message, _redeclare(lost, users.observed))
 
 
-def broken_older_users(users: UserGenerations, kept: set[int]) -> list[int]:
+def broken_older_users(users: UserGenerations, kept_generations: set[int]) -> list[int]:
     """Returns the older generations that clients may still use, and whose permission the broker has lost or narrowed.
 
     The list of permissions decides, because a login would count as a connection and keep the user.
     """
-    answers = users.terms.answers
-    if answers.error:
+    report = users.terms.report
+    if report.error:
         return []
-    intact = answers.permitted - answers.narrowed
-    older = [number for number in sorted(kept - intact) if number < users.live]
-    return [number for number in older if not users.ended(number) and users.has_secret(number)]
+    intact = report.permitted_users - report.narrowed_users
+    older = [generation for generation in sorted(kept_generations - intact) if generation < users.live]
+    return [generation for generation in older if not users.end_reason(generation) and users.has_secret(generation)]
 
 
-def redeclare_user(users: UserGenerations, number: int) -> tuple[Write, ...]:
+def redeclare_user(users: UserGenerations, generation: int) -> tuple[Write, ...]:
     topology = users.terms.topology
-    return (*_redeclare(topology.user(number), users.seen), *_redeclare(topology.permission(number), users.seen))
+    return (
+        *_redeclare(topology.user(generation), users.observed),
+        *_redeclare(topology.permission(generation), users.observed),
+    )
 
 
 def lost_at(vhost: Child | None) -> datetime | None:
@@ -101,19 +104,19 @@ def lost_at(vhost: Child | None) -> datetime | None:
     return parse_rfc3339(vhost.metadata.annotations.get(_LOST, "")) if vhost else None
 
 
-def _redeclare(body: Body, seen: Observed) -> tuple[Write, ...]:
+def _redeclare(body: Body, observed: Observed) -> tuple[Write, ...]:
     """Returns the patch that makes the topology operator declare this child in the broker again.
 
     It returns nothing if the child is missing, or was patched for that purpose within `_REDECLARE_PAUSE`.
     """
-    live = seen.of(body)
+    live = observed.get(body)
     if live is None:
         return ()
     last = parse_rfc3339(live.metadata.annotations.get(_REDECLARED, ""))
-    if last is not None and seen.now - last < _REDECLARE_PAUSE:
+    if last is not None and observed.now - last < _REDECLARE_PAUSE:
         return ()
-    annotations = {_REDECLARED: rfc3339(seen.now)}
+    annotations = {_REDECLARED: rfc3339(observed.now)}
     if live.kind == BROKER_VHOST:
-        annotations[_LOST] = rfc3339(seen.now)
+        annotations[_LOST] = rfc3339(observed.now)
     change = {"metadata": {"annotations": annotations}}
     return (patch(reference_to(live), change, log="missing or changed in the broker; restoring it"),)

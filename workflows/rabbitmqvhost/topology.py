@@ -19,7 +19,7 @@ from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SE
 from workflows.api.meta import find_condition
 from workflows.children.controller import RetryingControllerPolicy
 from workflows.children.declared import ChildDeclaration
-from workflows.children.manifests import Manifests, parse_generation
+from workflows.children.manifests import ChildManifests, parse_generation
 from workflows.children.state import ChildState, Phase, decide_against_manifest
 from workflows.delivery.secret import marks_with_delivered_secret
 from workflows.reconcile.decision import WriteOperation, write
@@ -75,7 +75,7 @@ class IssuedUser(NamedTuple):
         return IssuedUser(match["vhost"], int(match["generation"])) if match else None
 
     @staticmethod
-    def of_child(child: Child) -> IssuedUser | None:
+    def from_child(child: Child) -> IssuedUser | None:
         """Returns the user that a User object declares, or None if the object is not named like an order's child."""
         match = re.fullmatch(f"{_VHOST_NAME}-vhost-(?:{USER}|{STRAY}){_GENERATION}", child.metadata.name)
         return IssuedUser(match["vhost"], int(match["generation"])) if match else None
@@ -89,7 +89,7 @@ def marks(order: OrderRef, uid: str) -> OwnershipMarks:
 class Topology:
     """Builds the names and manifests of one order's vhost, users and permissions. `cluster` names their broker."""
 
-    children: Manifests
+    children: ChildManifests
     cluster: str
     order: OrderRef
 
@@ -107,13 +107,13 @@ class Topology:
         """Returns the tags of the order's vhost that are not among `tags`."""
         return [tag for tag in (TAG, self.owner_tag) if tag not in tags]
 
-    def user_name(self, number: int) -> str:
-        return IssuedUser(self.vhost_name, number).name
+    def user_name(self, generation: int) -> str:
+        return IssuedUser(self.vhost_name, generation).name
 
     def generation_of(self, user_name: str) -> int:
         """Returns the generation of the broker's user with this name, or 0 if the order never uses that name."""
-        number = parse_generation(user_name.rpartition("-v")[2])
-        return number if user_name == self.user_name(number) else 0
+        generation = parse_generation(user_name.rpartition("-v")[2])
+        return generation if user_name == self.user_name(generation) else 0
 
     def vhost(self, **spec: object) -> dict[str, Any]:
         return self._child(BROKER_VHOST, "vhost", {"name": self.vhost_name, **spec})
@@ -128,20 +128,20 @@ class Topology:
             spec["limits"] = dict(limits)
         return self.vhost(**spec)
 
-    def secret(self, number: int, stem: str = PASSWORD) -> dict[str, Any]:
+    def secret(self, generation: int, stem: str = PASSWORD) -> dict[str, Any]:
         """Returns a generation's Secret. It is immutable, because the operator would apply an edited password."""
-        body = self.children.child(SECRET, f"{stem}{number}")
+        body = self.children.child(SECRET, f"{stem}{generation}")
         body["metadata"]["labels"]["rabbitmq.com/topology-operator"] = "true"
         return {**body, "immutable": True}
 
-    def user(self, number: int, stem: str = USER) -> dict[str, Any]:
+    def user(self, generation: int, stem: str = USER) -> dict[str, Any]:
         secret_stem = PASSWORD if stem == USER else stem
-        secret = self.children.name(f"{secret_stem}{number}")
-        return self._child(BROKER_USER, f"{stem}{number}", {"importCredentialsSecret": {"name": secret}})
+        secret = self.children.name(f"{secret_stem}{generation}")
+        return self._child(BROKER_USER, f"{stem}{generation}", {"importCredentialsSecret": {"name": secret}})
 
-    def permission(self, number: int) -> dict[str, Any]:
-        spec = {"vhost": self.vhost_name, "user": self.user_name(number), "permissions": dict(RIGHTS)}
-        return self._child(BROKER_PERMISSION, f"{PERMISSION}{number}", spec)
+    def permission(self, generation: int) -> dict[str, Any]:
+        spec = {"vhost": self.vhost_name, "user": self.user_name(generation), "permissions": dict(RIGHTS)}
+        return self._child(BROKER_PERMISSION, f"{PERMISSION}{generation}", spec)
 
     def _child(self, kind: Kind, suffix: str, spec: Body) -> dict[str, Any]:
         return {
@@ -165,14 +165,16 @@ def vhost_of(child: Child) -> str:
     return match["vhost"] if match else ""
 
 
-def decide_child(wanted: Body, marks: OwnershipMarks, seen: Observed, new: Body | None = None) -> ChildState:
+def decide_child(
+    desired: Body, marks: OwnershipMarks, observed: Observed, create_manifest: Body | None = None
+) -> ChildState:
     """Checks that a child exists as declared, and that the operator has declared it in the broker.
 
-    new  the manifest for creating a missing child, if it has fields that an existing one need not have
+    create_manifest  the manifest for creating a missing child, if it has fields that an existing one need not have
     """
-    state = decide_against_manifest(wanted, marks, seen)
+    state = decide_against_manifest(desired, marks, observed)
     if state.child is None and state.writes:
-        return replace(state, writes=(write(WriteOperation.CREATE, new or wanted),))
+        return replace(state, writes=(write(WriteOperation.CREATE, create_manifest or desired),))
     if state.ready and state.child is not None:
         return state_of(state.child)
     return state

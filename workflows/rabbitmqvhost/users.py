@@ -40,8 +40,8 @@ class UserTerms(RotationTerms):
     """Adds the broker and its answers to what the order declares. `limits` are given to a new vhost."""
 
     topology: Topology
-    bus: BrokerCluster
-    answers: BrokerReport = field(default_factory=BrokerReport)
+    broker: BrokerCluster
+    report: BrokerReport = field(default_factory=BrokerReport)
     limits: dict[str, int] = field(default_factory=dict)
     management_access: bool = False
 
@@ -71,18 +71,18 @@ class UserGenerations(OverlappingRotation):
 
     @cached_property
     def permissions(self) -> dict[int, Child]:
-        return self.terms.children.generations(BROKER_PERMISSION, PERMISSION, self.seen)
+        return self.terms.children.generations(BROKER_PERMISSION, PERMISSION, self.observed)
 
-    def id_of(self, number: int) -> str:
-        return self.terms.topology.user_name(number)
+    def id_of(self, generation: int) -> str:
+        return self.terms.topology.user_name(generation)
 
-    def failed(self, number: int) -> bool:
-        children = (self.credentials[number], self.permissions.get(number))
+    def has_failed(self, generation: int) -> bool:
+        children = (self.credentials[generation], self.permissions.get(generation))
         return any(child is not None and state_of(child).phase is Phase.FAILED for child in children)
 
-    def ended(self, number: int) -> str:
-        permission = self.permissions.get(number)
-        if super().ended(number) or permission is None or permission.deleting:
+    def end_reason(self, generation: int) -> str:
+        permission = self.permissions.get(generation)
+        if super().end_reason(generation) or permission is None or permission.deleting:
             return "is missing its User or Permission object"
         return ""
 
@@ -92,7 +92,7 @@ class UserGenerations(OverlappingRotation):
 
         `rotate` records its request on the Vhost.
         """
-        return max(self.terms.declared, read_requested_generation(self._vhost))
+        return max(self.terms.spec_generation, read_requested_generation(self._vhost))
 
     @property
     def revoked(self) -> int:
@@ -102,33 +102,33 @@ class UserGenerations(OverlappingRotation):
     def highest_restored(self) -> int:
         """Returns the highest generation whose User has come out of a backup, or 0."""
         restored = []
-        for number, child in self.credentials.items():
+        for generation, child in self.credentials.items():
             annotations = child.metadata.annotations
-            if RESTORED in annotations or annotations.get(MADE_FOR) not in (None, self.seen.uid):
-                restored.append(number)
+            if RESTORED in annotations or annotations.get(MADE_FOR) not in (None, self.observed.uid):
+                restored.append(generation)
         return max(restored, default=0)
 
     @property
-    def due(self) -> bool:
+    def is_due(self) -> bool:
         # A restored user may have been revoked since the backup, so it is replaced at once.
-        return super().due or self.highest_restored >= self.live
+        return super().is_due or self.highest_restored >= self.live
 
     @property
-    def wanted(self) -> int:
+    def desired(self) -> int:
         """Returns the generation to work towards. It skips the numbers whose user name is taken."""
-        wanted = super().wanted
-        while wanted != self.live and self._is_taken(wanted):
-            wanted += 1
-        return wanted
+        desired_generation = super().desired
+        while desired_generation != self.live and self._is_taken(desired_generation):
+            desired_generation += 1
+        return desired_generation
 
     @property
     def logins_to_try(self) -> set[int]:
         """Returns the generations to log in with: the live one, and the next once the operator has declared it."""
         numbers = {self.live} if self.live else set()
-        wanted = self.wanted
-        permission = self.permissions.get(wanted)
+        desired_generation = self.desired
+        permission = self.permissions.get(desired_generation)
         if permission is not None and state_of(permission).ready:
-            numbers.add(wanted)
+            numbers.add(desired_generation)
         return numbers
 
     @property
@@ -140,24 +140,24 @@ class UserGenerations(OverlappingRotation):
         restored = self.highest_restored
         if not restored or self.delivered > restored:
             return frozenset()
-        childless = self.terms.answers.permitted - self.credentials.keys()
-        return frozenset(number for number in childless if number > restored)
+        childless = self.terms.report.permitted_users - self.credentials.keys()
+        return frozenset(generation for generation in childless if generation > restored)
 
-    def deserves_grace(self, number: int) -> bool:
-        if number <= self.highest_restored and self.newer_than_backup:
+    def deserves_grace(self, generation: int) -> bool:
+        if generation <= self.highest_restored and self.newer_than_backup:
             # This user had already been replaced and is valid again only because of a restore, so it gets no grace
             # period.
             return False
-        return super().deserves_grace(number)
+        return super().deserves_grace(generation)
 
-    def recovered(self) -> Self:
+    def with_recovered_status(self) -> Self:
         """Restores a lost status from the children, and forgets a previous generation whose grace period is over.
 
         A user that is kept for its connections then no longer delays the next rotation.
         """
-        users = super().recovered()
+        users = super().with_recovered_status()
         if users.previous and not users.in_grace and users.delivered != users.previous:
-            return users._with_previous_generation(0, self.seen.now)
+            return users._with_previous_generation(0, self.observed.now)
         return users
 
     def with_revocation_confirmed(self) -> Self:
@@ -165,10 +165,10 @@ class UserGenerations(OverlappingRotation):
 
         Deleted children are no proof, because the operator may let a User go and leave its user in the broker.
         """
-        answers = self.terms.answers
-        if answers.error or self.terms.bus.unavailable:
+        report = self.terms.report
+        if report.error or self.terms.broker.unavailable:
             return self
-        if any(number <= self.revoked for number in answers.permitted) or self.unclosed:
+        if any(generation <= self.revoked for generation in report.permitted_users) or self.unclosed:
             return self
         return super().with_revocation_confirmed()
 
@@ -176,66 +176,69 @@ class UserGenerations(OverlappingRotation):
     def unclosed(self) -> tuple[str, ...]:
         """Returns why a user that `rotate --now` has ended may still be connected."""
         is_confirmed = self.revoked <= (self.status.revoked_generation or 0)
-        return () if is_confirmed else describe_open_connections(self.terms.bus)
+        return () if is_confirmed else describe_open_connections(self.terms.broker)
 
     @cached_property
     def old_users(self) -> dict[int, OldUser]:
         """Decides on each older generation that is neither in its grace period nor delivered."""
         return {
-            number: self._decide_old_user(number)
-            for number, child in self.credentials.items()
-            if number < self.live and number not in (self.previous, self.delivered) and not child.deleting
+            generation: self._decide_old_user(generation)
+            for generation, child in self.credentials.items()
+            if generation < self.live and generation not in (self.previous, self.delivered) and not child.deleting
         }
 
-    def was_connected(self, number: int) -> bool:
+    def was_connected(self, generation: int) -> bool:
         """True if an old user has had a connection after its grace period. The user must have a Permission."""
-        return number in self.terms.answers.connected or UNUSED_SINCE in self.permissions[number].metadata.annotations
+        return (
+            generation in self.terms.report.connected_users
+            or UNUSED_SINCE in self.permissions[generation].metadata.annotations
+        )
 
     @property
     def _vhost(self) -> Child | None:
-        return self.terms.children.own(BROKER_VHOST, "vhost", self.seen)
+        return self.terms.children.find_owned(BROKER_VHOST, "vhost", self.observed)
 
-    def _is_taken(self, number: int) -> bool:
+    def _is_taken(self, generation: int) -> bool:
         """True if a new generation cannot have this number, because an earlier or a foreign user has its name."""
-        if number in self.credentials:
+        if generation in self.credentials:
             # An existing User is the new generation itself, so it blocks the number only while it is being deleted.
-            return self.credentials[number].deleting
-        answers = self.terms.answers
-        if number in answers.permitted or number in answers.others:
+            return self.credentials[generation].deleting
+        report = self.terms.report
+        if generation in report.permitted_users or generation in report.foreign_users:
             return True
-        return number in self.terms.children.generations(BROKER_USER, STRAY, self.seen)
+        return generation in self.terms.children.generations(BROKER_USER, STRAY, self.observed)
 
-    def _decide_old_user(self, number: int) -> OldUser:
-        permission = self.permissions.get(number)
+    def _decide_old_user(self, generation: int) -> OldUser:
+        permission = self.permissions.get(generation)
         if permission is None or permission.deleting:
             # Without a Permission, clients cannot reconnect anyway. Delete the user, which closes their open
             # connections.
             return OldUser(keep=False)
         # Explicitly requesting a higher generation disconnects older users, once that generation is live and the grace
         # period is over.
-        is_cut_off_by_spec = number < self.declared <= self.live and not self.in_grace
-        if is_cut_off_by_spec or number <= self.revoked:
+        is_cut_off_by_spec = generation < self.declared <= self.live and not self.in_grace
+        if is_cut_off_by_spec or generation <= self.revoked:
             return OldUser(keep=False)
 
-        now = self.seen.now
-        if number in self.terms.answers.connected:
+        now = self.observed.now
+        if generation in self.terms.report.connected_users:
             is_marked = permission.metadata.annotations.get(UNUSED_SINCE) == ""
             writes = () if is_marked else (annotate(reference_to(permission), UNUSED_SINCE, ""),)
             return OldUser(keep=True, until=now + RECHECK, writes=writes)
 
         # Keep the user while a replica is down or has just restarted, because the list of connections may be
         # incomplete.
-        all_ready_since = self.terms.bus.all_ready_since
-        if self.terms.answers.error or all_ready_since is None:
+        all_ready_since = self.terms.broker.all_ready_since
+        if self.terms.report.error or all_ready_since is None:
             return OldUser(keep=True, until=now + RECHECK)
         if now < all_ready_since + _RECONNECT:
             return OldUser(keep=True, until=all_ready_since + _RECONNECT)
-        return self._decide_unused(number, permission, all_ready_since)
+        return self._decide_unused(generation, permission, all_ready_since)
 
-    def _decide_unused(self, number: int, permission: Child, all_ready_since: datetime) -> OldUser:
+    def _decide_unused(self, generation: int, permission: Child, all_ready_since: datetime) -> OldUser:
         """Decides on an old user that has no connection now. It is normally kept until a second check finds none."""
-        now = self.seen.now
-        if self.was_connected(number):
+        now = self.observed.now
+        if self.was_connected(generation):
             key = UNUSED_SINCE
             pause = RECHECK
         else:
@@ -245,7 +248,7 @@ class UserGenerations(OverlappingRotation):
             pause = min(RECHECK, self.terms.schedule.grace_period)
             # Skip the second check for a user that was rotated manually or restored from a backup, because its password
             # may have leaked.
-            if not pause or number < self.declared or number <= self.highest_restored:
+            if not pause or generation < self.declared or generation <= self.highest_restored:
                 return OldUser(keep=False)
 
         first_check = parse_rfc3339(permission.metadata.annotations.get(key, ""))

@@ -54,7 +54,7 @@ def is_reported_true(status: Mapping[str, Any], type_: str) -> bool:
     return any(each.get("type") == type_ and each.get("status") == "True" for each in status.get("conditions") or ())
 
 
-def false_types(live: Mapping[str, Any], types: Sequence[str]) -> list[str]:
+def false_condition_types(live: Mapping[str, Any], types: Sequence[str]) -> list[str]:
     """Returns those of the types whose condition is False in the live status."""
     unmet = {condition.get("type") for condition in live.get("conditions") or () if condition.get("status") == "False"}
     return [type_ for type_ in types if type_ in unmet]
@@ -69,14 +69,15 @@ def compute_status_patch(
     note: str,
     now: datetime,
     reason: str = NOT_ALL_READY,
-    removed: Mapping[str, str] | None = None,
+    removed_conditions: Mapping[str, str] | None = None,
 ) -> dict[str, Any] | None:
     """Returns the JSON merge patch for `status`, or None if nothing changes.
 
-    types    the kind's sub-conditions, in order; a condition without a verdict is kept
-    note     a message for `Ready` about a pause, an error, a teardown or its `first_cause`; it makes `Ready` False
-    reason   the reason of `Ready` if it is False
-    removed  the types of the conditions to remove, each with a status field that is removed too
+    types               the kind's sub-conditions, in order; a condition without a verdict is kept
+    note                a message for `Ready` about a pause, an error, a teardown or its `first_cause`; it makes `Ready`
+                        False
+    reason              the reason of `Ready` if it is False
+    removed_conditions  the types of the conditions to remove, each with a status field that is removed too
 
     `lastTransitionTime` changes only when a condition's status flips. Foreign conditions are kept. A kind whose only
     condition is `Ready` decides its reason itself.
@@ -89,12 +90,12 @@ def compute_status_patch(
     # False.
     if note or READY not in decided:
         decided[READY] = ready_verdict(types, status_of, note, reason)
-    removed = removed or {}
-    updated = {type_: condition for type_, condition in stored.items() if type_ not in removed}
+    removed_conditions = removed_conditions or {}
+    updated = {type_: condition for type_, condition in stored.items() if type_ not in removed_conditions}
     for verdict in decided.values():
         updated[verdict.type] = _condition(stored.get(verdict.type), verdict, generation, now)
-    wanted: dict[str, Any] = {"observedGeneration": generation, **fields, **dict.fromkeys(removed.values())}
-    patch = {key: _replacement_patch(live.get(key), value) for key, value in wanted.items() if live.get(key) != value}
+    desired: dict[str, Any] = {"observedGeneration": generation, **fields, **dict.fromkeys(removed_conditions.values())}
+    patch = {key: _replacement_patch(live.get(key), value) for key, value in desired.items() if live.get(key) != value}
     if list(updated.values()) != list(stored.values()):
         # The Reason column of `kubectl get -o wide` shows the first False condition. `Ready` comes last so that the
         # column shows the cause, unless that cause is a pause.

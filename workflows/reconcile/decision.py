@@ -30,21 +30,21 @@ class WriteOperation(Enum):
 class Write:
     """A write that a decision requests. `namespace` and `name` identify the child; a claim has the Lease's name.
 
-    exact      the write fails if the object has changed since it was read
-    log        a line to log after the write
-    context    the prefix of the error message if the write fails
-    if_denied  advice for the end of that message if an admission policy denies the write
+    if_unchanged  the write fails if the object has changed since it was read
+    log           a line to log after the write
+    context       the prefix of the error message if the write fails
+    denial_hint   advice for the end of that message if an admission policy denies the write
     """
 
-    act: WriteOperation
+    operation: WriteOperation
     kind: Kind
     name: str
     namespace: str = ""
     body: dict[str, Any] = field(default_factory=dict)
-    exact: bool = False
+    if_unchanged: bool = False
     log: str = ""
     context: str = ""
-    if_denied: str = ""
+    denial_hint: str = ""
 
     @property
     def key(self) -> ObjectKey:
@@ -71,28 +71,39 @@ class Decision:
 
 
 def write(
-    act: WriteOperation, wanted: Body, *, exact: bool = False, log: str = "", context: str = "", if_denied: str = ""
+    operation: WriteOperation,
+    desired: Body,
+    *,
+    if_unchanged: bool = False,
+    log: str = "",
+    context: str = "",
+    denial_hint: str = "",
 ) -> Write:
     """Returns a write of this manifest. `Write` describes the options."""
-    kind, namespace, name = ObjectKey.of(wanted)
+    kind, namespace, name = ObjectKey.of(desired)
     return Write(
-        act=act,
+        operation=operation,
         kind=kind,
         namespace=namespace,
         name=name,
-        body=dict(wanted),
-        exact=exact,
+        body=dict(desired),
+        if_unchanged=if_unchanged,
         log=log,
         context=context,
-        if_denied=if_denied,
+        denial_hint=denial_hint,
     )
 
 
 def patch(
-    target: Body, change: Body, *, act: WriteOperation = WriteOperation.PATCH, exact: bool = False, log: str = ""
+    target: Body,
+    change: Body,
+    *,
+    operation: WriteOperation = WriteOperation.PATCH,
+    if_unchanged: bool = False,
+    log: str = "",
 ) -> Write:
     """Returns a write that merges `change` into the object that `target` identifies."""
-    return replace(write(act, target, exact=exact, log=log), body=dict(change))
+    return replace(write(operation, target, if_unchanged=if_unchanged, log=log), body=dict(change))
 
 
 def annotate(target: Body, annotation: str, value: str) -> Write:

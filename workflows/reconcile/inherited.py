@@ -48,10 +48,10 @@ class InheritedMetadata(Model):
         both = (self.labels, self.annotations)
         return fingerprint(json.dumps(both, sort_keys=True).encode()) if any(both) else ""
 
-    def overridden_by(self, explicit: SecretMetadata) -> InheritedMetadata:
+    def overridden_by(self, explicit_metadata: SecretMetadata) -> InheritedMetadata:
         """Returns these labels and annotations together with the explicit ones, which take precedence."""
         return InheritedMetadata(
-            labels=self.labels | explicit.labels, annotations=self.annotations | explicit.annotations
+            labels=self.labels | explicit_metadata.labels, annotations=self.annotations | explicit_metadata.annotations
         )
 
     def onto(self, body: Body) -> dict[str, Any]:
@@ -63,10 +63,10 @@ class InheritedMetadata(Model):
         return {**body, "metadata": meta}
 
 
-def has_obsolete_metadata(live: Meta, wanted: Body) -> bool:
+def has_obsolete_metadata(live: Meta, desired: Body) -> bool:
     """True if the object still has a key that was removed from the order. Other managers' keys do not count."""
     for field in _FIELDS:
-        removed = applied_keys(live, "metadata", field) - wanted["metadata"].get(field, {}).keys()
+        removed = applied_keys(live, "metadata", field) - desired["metadata"].get(field, {}).keys()
         if not all(map(is_own_key, removed)):
             return True
     return False

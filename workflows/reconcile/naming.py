@@ -39,15 +39,15 @@ def ownership_labels(order: OrderRef) -> dict[str, str]:
     return {f"{stem}-name": order.name, f"{stem}-namespace": order.namespace, f"{stem}-cluster": cluster}
 
 
-def order_from_labels(kind: str, labels: Mapping[str, str], *, at_home: bool = False) -> OrderRef | None:
+def order_from_labels(kind: str, labels: Mapping[str, str], *, management_only: bool = False) -> OrderRef | None:
     """The order of this kind that a child's labels name; None if a label is missing.
 
-    at_home  the kind is served only on the management cluster, so its children have no cluster label
+    management_only  the kind is served only on the management cluster, so its children have no cluster label
     """
     stem = f"c5c3.io/{kind.lower()}"
     name = labels.get(f"{stem}-name")
     namespace = labels.get(f"{stem}-namespace")
-    cluster = "" if at_home else labels.get(f"{stem}-cluster")
+    cluster = "" if management_only else labels.get(f"{stem}-cluster")
     if not name or not namespace or cluster is None:
         return None
     return OrderRef(kind=kind, cluster=cluster, namespace=namespace, name=name)
@@ -87,14 +87,14 @@ def prefix_claim_name(prefix: str) -> str:
     return f"c5c3-prefix-{prefix.removesuffix('-')}"
 
 
-def claim_name(plane: str, kind: str, scope: str, name: str, *, exact: bool = False) -> str:
+def claim_name(plane: str, kind: str, scope: str, name: str, *, case_sensitive: bool = False) -> str:
     """The name of the Lease that claims one identity in Keystone.
 
-    plane  `namespace/name` of the ControlPlane
-    scope  the domain of a user or project, the type of a service
-    exact  Keystone distinguishes spellings, as it does for services
+    plane           `namespace/name` of the ControlPlane
+    scope           the domain of a user or project, the type of a service
+    case_sensitive  Keystone distinguishes spellings, as it does for services
     """
-    names = (scope, name) if exact else (keystone_name_key(scope), keystone_name_key(name))
+    names = (scope, name) if case_sensitive else (keystone_name_key(scope), keystone_name_key(name))
     identity = "\x00".join((plane, kind, *names))
     return f"c5c3-claim-{hashlib.sha256(identity.encode()).hexdigest()[:40]}"
 

@@ -32,29 +32,29 @@ class ObjectKey(NamedTuple):
 class Observed:
     """The state that a step has observed.
 
-    claims    the holder of each claim that was read, by the Lease's name
-    absent    the objects that were read by name and did not exist
-    unserved  optional kinds whose CRD is not installed
-    stranded  the children whose controller can no longer reach their external resource
-    uid       the order's uid
-    ids       the external ids in the order's status, by the kind of their child
+    claims        the holder of each claim that was read, by the Lease's name
+    absent        the objects that were read by name and did not exist
+    missing_crds  optional kinds whose CRD is not installed
+    stranded      the children whose controller can no longer reach their external resource
+    uid           the order's uid
+    ids           the external ids in the order's status, by the kind of their child
 
-    resync_at    when the step began, in whole seconds, if a person has requested the reconciliation
-    admin_since  since when the ControlPlane reports that Keystone accepts its admin
+    resync_at          when the step began, in whole seconds, if a person has requested the reconciliation
+    admin_ready_since  since when the ControlPlane reports that Keystone accepts its admin
     """
 
     children: Mapping[ObjectKey, Child] = field(default_factory=dict)
     claims: Mapping[str, str] = field(default_factory=dict)
     absent: frozenset[ObjectKey] = frozenset()
-    unserved: frozenset[Kind] = frozenset()
+    missing_crds: frozenset[Kind] = frozenset()
     stranded: frozenset[ObjectKey] = frozenset()
     uid: str = ""
     ids: Mapping[Kind, str] = field(default_factory=dict)
     resync_at: datetime | None = None
-    admin_since: datetime | None = None
+    admin_ready_since: datetime | None = None
     now: datetime
 
-    def of(self, body: Body) -> Child | None:
+    def get(self, body: Body) -> Child | None:
         """Returns the live object that has the manifest's kind, namespace and name, regardless of its owner."""
         return self.children.get(ObjectKey.of(body))
 

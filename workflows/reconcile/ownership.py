@@ -16,31 +16,35 @@ from workflows.reconcile.times import parse_duration_seconds
 class OwnershipMarks:
     """The labels and name prefix that identify an order's children.
 
-    also    kind and name of the children without the prefix
-    owner   the order's uid; a controller reference to it counts like the labels
-    beside  the labels of the Secret that is delivered beside the order, if they differ
+    unprefixed_children      kind and name of the children without the prefix
+    owner_uid                the order's uid; a controller reference to it counts like the labels
+    delivered_secret_labels  the labels of the Secret that is delivered beside the order, if they differ
     """
 
     labels: dict[str, str]
     prefix: str
-    also: tuple[tuple[Kind, str], ...] = ()
-    owner: str = ""
-    beside: dict[str, str] = field(default_factory=dict)
+    unprefixed_children: tuple[tuple[Kind, str], ...] = ()
+    owner_uid: str = ""
+    delivered_secret_labels: dict[str, str] = field(default_factory=dict)
 
-    def own(self, meta: Meta) -> bool:
+    def owns(self, meta: Meta) -> bool:
         """True if the object is the order's child: it has all the order's labels, or the order as its controller."""
-        if self.beside and (SECRET, meta.name) in self.also:
-            return self.delivered(meta)
+        if self.delivered_secret_labels and (SECRET, meta.name) in self.unprefixed_children:
+            return self.owns_delivered_secret(meta)
         return _has_labels(meta, self.labels) or self.controls(meta) or self._is_orphaned(meta)
 
-    def delivered(self, meta: Meta) -> bool:
+    def owns_delivered_secret(self, meta: Meta) -> bool:
         """True if the object with the delivered Secret's name belongs to the order.
 
         A restored Secret has no owner references, so its labels suffice unless it has another controller.
         """
         if self.controls(meta):
             return True
-        return bool(self.beside) and _has_labels(meta, self.beside) and not _has_controller(meta)
+        return (
+            bool(self.delivered_secret_labels)
+            and _has_labels(meta, self.delivered_secret_labels)
+            and not _has_controller(meta)
+        )
 
     def _is_orphaned(self, meta: Meta) -> bool:
         """True if the garbage collector has removed the order's reference and left the namespace as the only owner.
@@ -53,13 +57,13 @@ class OwnershipMarks:
 
     def controls(self, meta: Meta) -> bool:
         """True if the order is the object's controller by an owner reference."""
-        if not self.owner:
+        if not self.owner_uid:
             return False
-        return any(owner.get("controller") and owner.get("uid") == self.owner for owner in meta.owner_references)
+        return any(owner.get("controller") and owner.get("uid") == self.owner_uid for owner in meta.owner_references)
 
-    def sweeps(self, kind: Kind, meta: Meta) -> bool:
+    def may_sweep(self, kind: Kind, meta: Meta) -> bool:
         """True if a sweep may delete the object. Both its ownership and its name must match."""
-        return self.own(meta) and (meta.name.startswith(self.prefix) or (kind, meta.name) in self.also)
+        return self.owns(meta) and (meta.name.startswith(self.prefix) or (kind, meta.name) in self.unprefixed_children)
 
 
 def _has_labels(meta: Meta, labels: Mapping[str, str]) -> bool:
@@ -117,26 +121,26 @@ def applied_keys(live: Meta, *path: str) -> set[str]:
     return set()
 
 
-def has_obsolete_keys(live: Meta, wanted: Mapping[str, Any], *path: str) -> bool:
-    """True if we have applied a key below this path, at any depth, that `wanted` lacks."""
-    if not applied_keys(live, *path) <= wanted.keys():
+def has_obsolete_keys(live: Meta, desired: Mapping[str, Any], *path: str) -> bool:
+    """True if we have applied a key below this path, at any depth, that `desired` lacks."""
+    if not applied_keys(live, *path) <= desired.keys():
         return True
-    nested = (key for key, value in wanted.items() if isinstance(value, Mapping))
-    return any(has_obsolete_keys(live, wanted[key], *path, key) for key in nested)
+    nested = (key for key, value in desired.items() if isinstance(value, Mapping))
+    return any(has_obsolete_keys(live, desired[key], *path, key) for key in nested)
 
 
-def includes(live: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
+def includes(live: Mapping[str, Any], desired: Mapping[str, Any]) -> bool:
     """True if the live object has every wanted value. It may have more."""
-    return not difference(live, wanted)
+    return not difference(live, desired)
 
 
-def difference(live: Mapping[str, Any], wanted: Mapping[str, Any]) -> str:
+def difference(live: Mapping[str, Any], desired: Mapping[str, Any]) -> str:
     """Returns the path of the first field that differs from the wanted value, such as `resource.roles[1]`, or empty.
 
     List items are compared one by one, because the server adds defaults to them too. Durations are compared by length,
     because some versions of External Secrets write the whole object back in another notation.
     """
-    for key, value in wanted.items():
+    for key, value in desired.items():
         if key not in live:
             return key
         below = _difference_path(live[key], value)
@@ -151,23 +155,25 @@ def difference(live: Mapping[str, Any], wanted: Mapping[str, Any]) -> str:
 _DURATIONS = frozenset({"refreshInterval", "duration", "renewBefore"})
 
 
-def _same_duration(have: Any, want: Any) -> bool:
-    return parse_duration_seconds(want) is not None and parse_duration_seconds(have) == parse_duration_seconds(want)
+def _same_duration(actual: Any, desired: Any) -> bool:
+    return parse_duration_seconds(desired) is not None and parse_duration_seconds(actual) == parse_duration_seconds(
+        desired
+    )
 
 
-def _difference_path(have: Any, want: Any) -> str | None:
+def _difference_path(actual: Any, desired: Any) -> str | None:
     """Returns the relative path of the first difference: empty if the value itself differs, None if nothing does."""
-    if isinstance(want, Mapping):
-        if not isinstance(have, Mapping):
+    if isinstance(desired, Mapping):
+        if not isinstance(actual, Mapping):
             return ""
-        inner = difference(have, want)
+        inner = difference(actual, desired)
         return f".{inner}" if inner else None
-    if isinstance(want, list | tuple):
-        if not isinstance(have, list | tuple) or len(have) != len(want):
+    if isinstance(desired, list | tuple):
+        if not isinstance(actual, list | tuple) or len(actual) != len(desired):
             return ""
-        for number, item in enumerate(want):
-            below = _difference_path(have[number], item)
+        for number, item in enumerate(desired):
+            below = _difference_path(actual[number], item)
             if below is not None:
                 return f"[{number}]{below}"
         return None
-    return None if have == want else ""
+    return None if actual == desired else ""

@@ -40,51 +40,51 @@ _EAGER_SECONDS = 160.0
 _LONGEST_REPEAT = 2 * 3600.0
 
 
-def first_interval(requested: float, *, watched: bool) -> float:
+def first_interval(requested_seconds: float, *, watched: bool) -> float:
     """Returns the seconds until a wait's first poll. `watched` is True if only an event can end the wait."""
-    if watched or requested >= FROZEN_SECONDS:
+    if watched or requested_seconds >= FROZEN_SECONDS:
         # The watcher signals the order when the wait is over, so polling is only a fallback and can be slow.
-        return max(requested, POLL_SECONDS)
-    return requested
+        return max(requested_seconds, POLL_SECONDS)
+    return requested_seconds
 
 
-def interval(first: float, waited: float) -> float:
+def interval(initial_seconds: float, waited_seconds: float) -> float:
     """Returns the seconds until the next poll. They grow with the time waited, up to `LONGEST_POLL_SECONDS`."""
-    grown = min(waited / 3, LONGEST_POLL_SECONDS)
-    if waited < _EAGER_SECONDS:
-        return max(first, grown)
-    return max(first, grown, POLL_SECONDS)
+    grown = min(waited_seconds / 3, LONGEST_POLL_SECONDS)
+    if waited_seconds < _EAGER_SECONDS:
+        return max(initial_seconds, grown)
+    return max(initial_seconds, grown, POLL_SECONDS)
 
 
-def failure_backoff(failures: int, lasted: float, *, probed: bool) -> float:
+def failure_backoff(failures: int, elapsed: float, *, is_probed: bool) -> float:
     """Returns the backoff in seconds after `failures` consecutive failed reconciliations: 10, 20, 40, then longer.
 
-    lasted  the seconds since the first of them
-    probed  the watcher probes the failing dependency, and signals the order when it is back
+    elapsed    the seconds since the first of them
+    is_probed  the watcher probes the failing dependency, and signals the order when it is back
     """
     seconds = exponential_backoff(FIRST_PAUSE, failures - 1, STEADY_PAUSE)
     if seconds < STEADY_PAUSE:
         # Retry the first few failures quickly, whatever their cause.
         return seconds
-    return LONGEST_PAUSE if probed else error_interval(lasted)
+    return LONGEST_PAUSE if is_probed else error_interval(elapsed)
 
 
-def describe(seconds: float, *, probed: bool) -> str:
-    """Describes the time until the next check, for the Temporal UI. `probed` is as for `failure_backoff`."""
-    if probed and seconds > STEADY_PAUSE:
+def describe(seconds: float, *, is_probed: bool) -> str:
+    """Describes the time until the next check, for the Temporal UI. `is_probed` is as for `failure_backoff`."""
+    if is_probed and seconds > STEADY_PAUSE:
         return f"next check when the watcher's OpenBao probe triggers one, at the latest in {seconds:.0f} s"
     return f"next check in {seconds:.0f} s"
 
 
-def error_interval(lasted: float) -> float:
-    """Returns the backoff for an error that has persisted for `lasted` seconds: from one to 30 minutes."""
-    return max(STEADY_PAUSE, min(repeat_interval(lasted), LONGEST_PAUSE))
+def error_interval(elapsed: float) -> float:
+    """Returns the backoff for an error that has persisted for `elapsed` seconds: from one to 30 minutes."""
+    return max(STEADY_PAUSE, min(repeat_interval(elapsed), LONGEST_PAUSE))
 
 
-def repeat_interval(lasted: float) -> float:
-    """Returns the backoff in seconds for an order whose result has not changed for `lasted` seconds.
+def repeat_interval(elapsed: float) -> float:
+    """Returns the backoff in seconds for an order whose result has not changed for `elapsed` seconds.
 
     It is zero for the first five minutes, and then half of the time since, up to two hours. For example,
     `repeat_interval(900)` is 300.
     """
-    return min(max(0, lasted - RECENT_SECONDS) // 2, _LONGEST_REPEAT)
+    return min(max(0, elapsed - RECENT_SECONDS) // 2, _LONGEST_REPEAT)

@@ -29,9 +29,12 @@ def parse_duration_seconds(value: object) -> int | None:
 
 
 @replayed
-def exponential_backoff(first: float, times: int, longest: float) -> float:
-    """Returns `first` doubled this many times, at most `longest`. The exponent is capped against an overflow."""
-    return min(first * 2.0 ** min(times, 16), longest)
+def exponential_backoff(initial_seconds: float, times: int, max_seconds: float) -> float:
+    """Returns `initial_seconds` doubled this many times, at most `max_seconds`.
+
+    The exponent is capped against an overflow.
+    """
+    return min(initial_seconds * 2.0 ** min(times, 16), max_seconds)
 
 
 def jitter_fraction(uid: str) -> float:

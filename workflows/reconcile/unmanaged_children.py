@@ -18,33 +18,33 @@ from workflows.reconcile.ownership import OwnershipMarks
 _MOST_NAMED = 10
 
 
-def unknown_children(marks: OwnershipMarks, seen: Observed, could_make: Callable[[Child], bool]) -> list[Child]:
-    """Returns the order's children for which `could_make` is False, sorted by name."""
-    own = [child for child in seen.children.values() if marks.sweeps(child.kind, child.metadata)]
+def unknown_children(marks: OwnershipMarks, observed: Observed, is_supported: Callable[[Child], bool]) -> list[Child]:
+    """Returns the order's children for which `is_supported` is False, sorted by name."""
+    own = [child for child in observed.children.values() if marks.may_sweep(child.kind, child.metadata)]
     # Children are kept by name alone. Skip an unknown object that shares its name with a known child, because it would
     # keep that child from being deleted.
-    known = {child.metadata.name for child in own if could_make(child)}
+    known = {child.metadata.name for child in own if is_supported(child)}
     unknown = [child for child in own if child.metadata.name not in known]
     return sorted(unknown, key=lambda child: (child.metadata.name, child.kind.kind))
 
 
-def names_to_keep(unknown: Sequence[Child], must_go: Callable[[str], bool]) -> frozenset[str]:
+def names_to_keep(unknown_children: Sequence[Child], must_be_removed: Callable[[str], bool]) -> frozenset[str]:
     """Returns the names of these children, and of the children that they refer to.
 
-    must_go  True for the name of a child that the order has to remove. An unknown child that refers to it is not
-             kept, because it would block that deletion forever
+    must_be_removed  True for the name of a child that the order has to remove. An unknown child that refers to it is
+                     not kept, because it would block that deletion forever
     """
     names: set[str] = set()
-    for child in unknown:
+    for child in unknown_children:
         references = _references(child)
-        if not any(map(must_go, references)):
+        if not any(map(must_be_removed, references)):
             names |= {child.metadata.name, *references}
     return frozenset(names)
 
 
-def mentions(unknown: Sequence[Child]) -> tuple[str, ...]:
+def mentions(unknown_children: Sequence[Child]) -> tuple[str, ...]:
     """Returns kind, namespace and name of each child for a message, except those that are being deleted."""
-    return tuple(mention(reference_to(child)) for child in unknown if not child.deleting)
+    return tuple(mention(reference_to(child)) for child in unknown_children if not child.deleting)
 
 
 def describe(mentioned: Sequence[str]) -> str:

@@ -44,17 +44,17 @@ async def connect_management(kubeconfig: Path | None) -> Cluster:
             "", kubeconfigs.in_cluster_transport(), partial(asyncio.to_thread, kubeconfigs.in_cluster_transport)
         )
     read = partial(kubeconfigs.read, kubeconfig)
-    return await connect_trusted(read, None, f"the kubeconfig {kubeconfig}", kubeconfig.parent, person=False)
+    return await connect_trusted(read, None, f"the kubeconfig {kubeconfig}", kubeconfig.parent, interactive=False)
 
 
 async def connect_trusted(
-    read: Callable[[], kubeconfigs.Fields], context: str | None, what: str, folder: Path, *, person: bool
+    read: Callable[[], kubeconfigs.Fields], context: str | None, description: str, folder: Path, *, interactive: bool
 ) -> Cluster:
     """Connects with the operator's or a person's kubeconfig, which may use any login method.
 
-    read    returns the kubeconfig, again for each renewal
-    folder  where its relative paths start
-    person  a person waits for the requests and reads standard error
+    read         returns the kubeconfig, again for each renewal
+    folder       where its relative paths start
+    interactive  a person waits for the requests and reads standard error
     """
     first = await asyncio.to_thread(read)
     first_context = str(first.get("current-context") or "")
@@ -66,10 +66,13 @@ async def connect_trusted(
         # identity of this process.
         if not chosen and kubeconfigs.has_context(content, first_context):
             chosen = first_context
-        return await kubeconfigs.trusted_transport(content, what, folder, chosen, person=person)
+        return await kubeconfigs.trusted_transport(content, description, folder, chosen, interactive=interactive)
 
     return Cluster(
-        "", await kubeconfigs.trusted_transport(first, what, folder, context, person=person), renew, person=person
+        "",
+        await kubeconfigs.trusted_transport(first, description, folder, context, interactive=interactive),
+        renew,
+        interactive=interactive,
     )
 
 
@@ -98,7 +101,7 @@ class Registration(NamedTuple):
     version: str = ""
 
     @classmethod
-    def of(cls, secret: Object) -> Registration:
+    def from_secret(cls, secret: Object) -> Registration:
         meta = secret["metadata"]
         return cls(str(meta.get("creationTimestamp") or ""), meta["name"], str(meta.get("resourceVersion") or ""))
 
@@ -236,7 +239,7 @@ class Clusters:
     async def registrations(self) -> list[Registration]:
         """All registrations of target clusters, the oldest first."""
         secrets = await self.management.list(SECRET, self._namespace, labels=REGISTRATION_LABEL, metadata_only=True)
-        return sorted(Registration.of(secret) for secret in secrets["items"])
+        return sorted(Registration.from_secret(secret) for secret in secrets["items"])
 
     async def registered(self) -> list[str]:
         """The names of all target clusters."""

@@ -58,18 +58,20 @@ class _UnansweredRequests:
 class Connection:
     """The connection to one API server.
 
-    where    the cluster in messages
-    renew    reads the kubeconfig, the pod's files or the registration again
-    person   a person may be answering a login plugin, so the time limit of a request starts again after a renewal
-    refused  why requests fail: a rejected login, a failed handshake or a silent server. Empty after any other response
+    cluster_description  the cluster in messages
+    renew                reads the kubeconfig, the pod's files or the registration again
+    interactive          a person may be answering a login plugin, so the time limit of a request starts again after a
+                         renewal
+    failure_reason       why requests fail: a rejected login, a failed handshake or a silent server. Empty after any
+                         other response
     """
 
-    def __init__(self, name: str, transport: Transport, renew: Renew | None, *, person: bool = False) -> None:
-        self.where = f" on cluster {name}" if name else ""
-        self.refused = ""
+    def __init__(self, name: str, transport: Transport, renew: Renew | None, *, interactive: bool = False) -> None:
+        self.cluster_description = f" on cluster {name}" if name else ""
+        self.failure_reason = ""
         self._name = name
-        self._person = person
-        self._renewal = TransportRenewer(transport, renew, self.where)
+        self._interactive = interactive
+        self._renewal = TransportRenewer(transport, renew, self.cluster_description)
         self._silence = _UnansweredRequests()
         self._pauses = RetryAfterPauses()
         self._room = asyncio.Semaphore(_CONCURRENT_REQUESTS)
@@ -94,22 +96,24 @@ class Connection:
             raise ClusterError(context, 0, type(error).__name__, self._record_unanswered(error)) from None
         self._silence = _UnansweredRequests()
         span.set_attribute("http.response.status_code", status)
-        self.refused = f"the API server{self.where} rejected the credentials" if status == 401 else ""
+        self.failure_reason = (
+            f"the API server{self.cluster_description} rejected the credentials" if status == 401 else ""
+        )
         if status >= 400:
-            raise responses.error_of(context, status, data)
+            raise responses.error_from_response(context, status, data)
         if (result := responses.parse_json_object(data)) is None:
             raise responses.unreadable_response_error(context, status)
         return result
 
-    async def stream(self, request: Request, silence: float) -> AsyncGenerator[dict[str, Any]]:
-        """Yields the events of a watch. Raises `ClusterError`, also after `silence` seconds without data."""
+    async def stream(self, request: Request, idle_timeout: float) -> AsyncGenerator[dict[str, Any]]:
+        """Yields the events of a watch. Raises `ClusterError`, also after `idle_timeout` seconds without data."""
         kind = request.kind
         context = request.context
         await self._pauses.wait(kind, context, time.monotonic())
         try:
-            async with await self._send(request, silence=silence) as response:
+            async with await self._send(request, idle_timeout=idle_timeout) as response:
                 if response.status >= 400:
-                    refusal = responses.error_of(context, response.status, await response.read())
+                    refusal = responses.error_from_response(context, response.status, await response.read())
                     self._pauses.record(kind, refusal, response.headers.get("Retry-After", ""))
                     raise refusal
                 async for line in responses.lines(response.content):
@@ -118,7 +122,7 @@ class Connection:
                         raise self._watch_error(request, event["object"])
                     yield event
         except aiohttp.SocketTimeoutError:
-            raise ClusterError(context, 0, SILENT, f"nothing was received for {silence:g} s") from None
+            raise ClusterError(context, 0, SILENT, f"nothing was received for {idle_timeout:g} s") from None
         except _NO_ANSWER as error:
             raise ClusterError(context, 0, type(error).__name__, self.transport.explain(error)) from None
 
@@ -131,22 +135,22 @@ class Connection:
 
     async def _exchange(self, request: Request, limit: asyncio.Timeout) -> tuple[int, bytes]:
         """Returns status and body. Repeats the request if the server has refused it and requested a short pause."""
-        began = time.monotonic()
+        started_at = time.monotonic()
         while True:
             async with self._room:
-                await self._pauses.wait(request.kind, request.context, began)
+                await self._pauses.wait(request.kind, request.context, started_at)
                 async with await self._send(request, limit=limit) as response:
                     status = response.status
                     data = await response.read()
             pause = response.headers.get("Retry-After")
             if pause is None:
                 return status, data
-            paused = self._pauses.record(request.kind, responses.error_of("", status, data), pause)
+            paused = self._pauses.record(request.kind, responses.error_from_response("", status, data), pause)
             if not (paused and status == 429):
                 return status, data
 
     async def _send(
-        self, request: Request, *, silence: float | None = None, limit: asyncio.Timeout | None = None
+        self, request: Request, *, idle_timeout: float | None = None, limit: asyncio.Timeout | None = None
     ) -> aiohttp.ClientResponse:
         """Sends the request. After a failed TLS handshake or a 401, it renews the credentials and sends it again.
 
@@ -157,7 +161,7 @@ class Connection:
         for _ in range(_RENEWALS):
             transport = self.transport
             try:
-                response = await self._send_once(transport, request, silence)
+                response = await self._send_once(transport, request, idle_timeout)
             except aiohttp.ClientSSLError:
                 if await self._renew(transport, RenewalCause.UNTRUSTED, limit):
                     continue
@@ -168,19 +172,21 @@ class Connection:
             await response.read()
             if not await self._renew(transport, RenewalCause.REJECTED, limit):
                 return response
-        return await self._send_once(self.transport, request, silence)
+        return await self._send_once(self.transport, request, idle_timeout)
 
-    async def _send_once(self, transport: Transport, request: Request, silence: float | None) -> aiohttp.ClientResponse:
-        limit = aiohttp.ClientTimeout(total=None, sock_connect=5, sock_read=silence)
+    async def _send_once(
+        self, transport: Transport, request: Request, idle_timeout: float | None
+    ) -> aiohttp.ClientResponse:
+        limit = aiohttp.ClientTimeout(total=None, sock_connect=5, sock_read=idle_timeout)
         response = await transport.send(request.method, request.path, request.headers, request.body, limit)
         self._renewal.answered(transport, response.status)
         return response
 
-    async def _renew(self, failed: Transport, cause: RenewalCause, limit: asyncio.Timeout | None) -> bool:
-        if limit is None or not self._person:
-            return await self._renewal.replace(failed, cause)
+    async def _renew(self, failed_transport: Transport, cause: RenewalCause, limit: asyncio.Timeout | None) -> bool:
+        if limit is None or not self._interactive:
+            return await self._renewal.replace(failed_transport, cause)
         limit.reschedule(None)
-        replaced = await self._renewal.replace(failed, cause)
+        replaced = await self._renewal.replace(failed_transport, cause)
         limit.reschedule(asyncio.get_running_loop().time() + REQUEST_SECONDS)
         return replaced
 
@@ -193,7 +199,7 @@ class Connection:
         if isinstance(error, TimeoutError) and self._renewal.is_running:
             cause += " while the credentials were being renewed"
         if self._silence.count >= SILENCES or isinstance(error, aiohttp.ClientSSLError):
-            self.refused = f"requests to the API server{self.where} fail: {cause}"
+            self.failure_reason = f"requests to the API server{self.cluster_description} fail: {cause}"
         return cause
 
     def _fail_fast_if_down(self, context: str) -> None:

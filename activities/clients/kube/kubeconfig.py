@@ -58,9 +58,12 @@ def read(file: Path) -> Fields:
         raise BadKubeconfig(f"the kubeconfig {file} cannot be read: {error.strerror}") from None
 
 
-def parse(content: bytes, what: str) -> Fields:
-    """Parses a kubeconfig, and checks that its sections are lists of named entries. `what` names it in errors."""
-    with _as_bad_kubeconfig(f"{what} cannot be read"):
+def parse(content: bytes, description: str) -> Fields:
+    """Parses a kubeconfig, and checks that its sections are lists of named entries.
+
+    `description` names it in errors.
+    """
+    with _as_bad_kubeconfig(f"{description} cannot be read"):
         document = _load_json_or_yaml(text_files.text(content, "replace"))
         if not isinstance(document, dict):
             # The two prefixes are how a YAML and a JSON document that begin with `apiVersion` look in base64.
@@ -78,18 +81,18 @@ def parse(content: bytes, what: str) -> Fields:
 
 
 async def trusted_transport(
-    content: Fields, what: str, folder: Path, context: str | None, *, person: bool
+    content: Fields, description: str, folder: Path, context: str | None, *, interactive: bool
 ) -> Transport:
     """Builds a transport from the kubeconfig of the product or of a person. Relative paths start at `folder`.
 
-    person  standard error is read by a person and is not a log
+    interactive  standard error is read by a person and is not a log
     """
-    with _as_bad_kubeconfig(f"{what} cannot be used"):
+    with _as_bad_kubeconfig(f"{description} cannot be used"):
         cluster, user = _cluster_and_user(content, context)
         credentials = None
         if user.get("exec"):
             info = _cluster_info(cluster, folder) if _wants_cluster_info(user["exec"]) else None
-            credentials = await plugin.log_in(user["exec"], info, folder, person=person)
+            credentials = await plugin.log_in(user["exec"], info, folder, logs_to_terminal=interactive)
             user = {**user, **credentials.user}
         elif user.get("auth-provider"):
             user = {**user, "token": await _auth_provider_token(user)}
@@ -108,15 +111,15 @@ def has_context(content: Fields, name: str) -> bool:
 
 def target_transport(name: str, kubeconfig: bytes) -> Transport:
     """Builds a transport from a target cluster's kubeconfig. A single context need not be marked as current."""
-    what = f"the kubeconfig of cluster {name}"
-    content = parse(kubeconfig, what)
-    with _as_bad_kubeconfig(f"{what} cannot be used"):
+    description = f"the kubeconfig of cluster {name}"
+    content = parse(kubeconfig, description)
+    with _as_bad_kubeconfig(f"{description} cannot be used"):
         contexts = list(_entries_by_name(content, "context"))
         if not contexts:
-            _reject_external_credentials(what, *_entries_by_name(content, "user").values())
+            _reject_external_credentials(description, *_entries_by_name(content, "user").values())
         only = contexts[0] if len(contexts) == 1 else None
         cluster, user = _cluster_and_user(content, _string_field(content, "current-context") or only)
-        _reject_external_credentials(what, cluster, user)
+        _reject_external_credentials(description, cluster, user)
         return _build_transport(cluster, user, Path())
 
 
@@ -194,10 +197,10 @@ def _cluster_and_user(content: Fields, context: str | None) -> tuple[Fields, Fie
     return cluster, named("user", user)
 
 
-def _reject_external_credentials(what: str, *entries: Fields) -> None:
+def _reject_external_credentials(description: str, *entries: Fields) -> None:
     if used := [key for key in _EXTERNAL if any(each.get(key) for each in entries)]:
         raise BadKubeconfig(
-            f"{what} uses {', '.join(used)}: only embedded credentials are accepted (certificate-authority-data,"
+            f"{description} uses {', '.join(used)}: only embedded credentials are accepted (certificate-authority-data,"
             " client-certificate-data, client-key-data, password, token, username)"
         )
 

@@ -38,10 +38,10 @@ class RetryAfterPauses:
         self._until[scope] = max(self._until.get(scope, 0.0), time.monotonic() + min(seconds, _LONGEST_SECONDS))
         return True
 
-    async def wait(self, kind: Kind, context: str, began: float) -> None:
+    async def wait(self, kind: Kind, context: str, started_at: float) -> None:
         """Waits until the server's pauses for this kind are over.
 
-        Raises `Overloaded` instead if they end more than `PATIENCE_SECONDS` after `began`, the request's start.
+        Raises `Overloaded` instead if they end more than `PATIENCE_SECONDS` after `started_at`, the request's start.
         """
         while True:
             now = time.monotonic()
@@ -50,7 +50,7 @@ class RetryAfterPauses:
                 return
             # Add jitter, so that the waiting requests are not all sent at the same moment.
             seconds = (until - now) * random.uniform(1, 1.1)
-            if until > began + PATIENCE_SECONDS:
+            if until > started_at + PATIENCE_SECONDS:
                 raise Overloaded(context, seconds)
             await asyncio.sleep(seconds)
 

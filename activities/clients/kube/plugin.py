@@ -92,12 +92,14 @@ class _CachedCredentials:
 _shared: WeakKeyDictionary[asyncio.AbstractEventLoop, defaultdict[str, _CachedCredentials]] = WeakKeyDictionary()
 
 
-async def log_in(fields: object, cluster: dict[str, Any] | None, folder: Path, *, person: bool) -> PluginCredentials:
+async def log_in(
+    fields: object, cluster: dict[str, Any] | None, folder: Path, *, logs_to_terminal: bool
+) -> PluginCredentials:
     """Runs the plugin, unless its last credentials are still valid. Raises `PluginFailed`.
 
-    fields   the user's `exec`
-    cluster  the cluster's description, if the plugin has `provideClusterInfo`
-    person   standard error is read by a person and is not a log
+    fields            the user's `exec`
+    cluster           the cluster's description, if the plugin has `provideClusterInfo`
+    logs_to_terminal  standard error is read by a person and is not a log
     """
     plugin = _parse_exec_config(fields, folder)
     key = json.dumps([plugin.model_dump(), cluster], default=str)
@@ -105,7 +107,9 @@ async def log_in(fields: object, cluster: dict[str, Any] | None, folder: Path, *
     async with shared.lock:
         if shared.credentials is None or shared.credentials.expires_at <= time.time():
             try:
-                shared.credentials = _parse_credentials(plugin, await _run(plugin, cluster, person=person))
+                shared.credentials = _parse_credentials(
+                    plugin, await _run(plugin, cluster, logs_to_terminal=logs_to_terminal)
+                )
             except PluginFailed as error:
                 raise PluginFailed(f"authentication with {plugin.command} failed ({error})") from None
         return shared.credentials
@@ -124,9 +128,9 @@ def _parse_exec_config(fields: object, folder: Path) -> _ExecConfig:
     return plugin
 
 
-async def _run(plugin: _ExecConfig, cluster: dict[str, Any] | None, *, person: bool) -> bytes:
+async def _run(plugin: _ExecConfig, cluster: dict[str, Any] | None, *, logs_to_terminal: bool) -> bytes:
     """Runs the plugin and returns its standard output."""
-    with _prompts(person=person) as stderr:
+    with _prompts(logs_to_terminal=logs_to_terminal) as stderr:
         attended = stderr != subprocess.DEVNULL
         interactive = attended and plugin.interactive_mode != "Never" and os.isatty(_STDIN)
         if plugin.interactive_mode == "Always" and not interactive:
@@ -180,9 +184,9 @@ async def _start(
 
 
 @contextmanager
-def _prompts(*, person: bool) -> Iterator[int | None]:
+def _prompts(*, logs_to_terminal: bool) -> Iterator[int | None]:
     """Yields where the plugin's standard error goes: to our own (None), to the terminal, or to DEVNULL."""
-    if person or os.isatty(_STDERR):
+    if logs_to_terminal or os.isatty(_STDERR):
         yield None
         return
     try:

@@ -39,11 +39,11 @@ class RenewalCause(enum.Enum):
 class TransportRenewer:
     """Holds the current transport to one API server, and replaces it by calling `renew`, if that is given."""
 
-    def __init__(self, transport: Transport, renew: Renew | None, where: str) -> None:
+    def __init__(self, transport: Transport, renew: Renew | None, cluster_description: str) -> None:
         self.transport = transport
         self._renew = renew
-        self._where = where
-        self._former: list[Transport] = []
+        self._cluster_description = cluster_description
+        self._previous: list[Transport] = []
         self._running: asyncio.Task[None] | None = None
         self._paused_until: dict[RenewalCause, float] = {}
 
@@ -51,18 +51,18 @@ class TransportRenewer:
     def is_running(self) -> bool:
         return self._running is not None and not self._running.done()
 
-    async def replace(self, failed: Transport, cause: RenewalCause) -> bool:
-        """Returns True once a newer transport has replaced `failed`, and False if that is not possible."""
+    async def replace(self, failed_transport: Transport, cause: RenewalCause) -> bool:
+        """Returns True once a newer transport has replaced `failed_transport`, and False if that is not possible."""
         if self._renew is None:
             return False
         is_paused = time.monotonic() < self._paused_until.get(cause, 0.0)
-        if failed is self.transport and not self.is_running and not is_paused:
+        if failed_transport is self.transport and not self.is_running and not is_paused:
             # All requests share the renewal, so it must not inherit the trace or log context of the first one.
             self._running = asyncio.create_task(self._run(self._renew, cause), context=Context())
-        if failed is self.transport and self._running is not None:
+        if failed_transport is self.transport and self._running is not None:
             # Use `asyncio.wait`, so that a timeout of this request does not cancel the shared renewal.
             await asyncio.wait([self._running])
-        return failed is not self.transport
+        return failed_transport is not self.transport
 
     def answered(self, transport: Transport, status: int) -> None:
         """Records a response. If it shows that the last renewal has helped, the next renewal needs no pause."""
@@ -76,7 +76,7 @@ class TransportRenewer:
         if self._running is not None and not self._running.done():
             self._running.cancel()
             await asyncio.wait([self._running])
-        for transport in (*self._former, self.transport):
+        for transport in (*self._previous, self.transport):
             await transport.close()
 
     async def _run(self, renew: Renew, cause: RenewalCause) -> None:
@@ -85,7 +85,9 @@ class TransportRenewer:
         try:
             renewed = await renew()
         except Exception as error:
-            _log.warning("%s%s, and the credentials cannot be renewed: %s", cause.value, self._where, error)
+            _log.warning(
+                "%s%s, and the credentials cannot be renewed: %s", cause.value, self._cluster_description, error
+            )
             return
         finally:
             # Expired credentials always come from an exec plugin. Running a plugin is expensive, so
@@ -97,16 +99,16 @@ class TransportRenewer:
             _log.warning(
                 "%s%s, and the kubeconfig now points to a different server, %s",
                 cause.value,
-                self._where,
+                self._cluster_description,
                 renewed.server,
             )
             return
-        if renewed.is_like(self.transport):
+        if renewed.has_same_settings(self.transport):
             # The settings are unchanged, so keep the old transport, whose open connections may still work.
             self.transport.plugin_credentials = renewed.plugin_credentials
             return
-        self._former.append(self.transport)
+        self._previous.append(self.transport)
         self.transport = renewed
-        if len(self._former) > _KEPT:
+        if len(self._previous) > _KEPT:
             # Close the oldest transport. Any watches that still use it will reconnect.
-            await self._former.pop(0).close()
+            await self._previous.pop(0).close()

@@ -38,7 +38,7 @@ def unreadable_response_error(context: str, status: int) -> ClusterError:
     return ClusterError(context, status, "Unreadable", "the response is not from a Kubernetes API server")
 
 
-def error_of(context: str, status: int, data: bytes) -> ClusterError:
+def error_from_response(context: str, status: int, data: bytes) -> ClusterError:
     """Converts an error response. Only the message of a Kubernetes Status is quoted, never another body."""
     body = parse_json_object(data)
     if body is None or body.get("kind") != "Status":

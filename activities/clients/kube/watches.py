@@ -54,15 +54,19 @@ class SharedWatches:
         """Calls the listener with every event after version `since`. Returns a function that unsubscribes."""
         place = (kind, namespace)
         version = int(since)
-        shared = next((each for each in self._open if each.place == place and each.since <= version), None)
-        if shared is None:
-            shared = _SharedWatch(place, version)
+        shared_watch = next(
+            (each for each in self._open if each.place == place and each.oldest_version <= version), None
+        )
+        if shared_watch is None:
+            shared_watch = _SharedWatch(place, version)
             # The watch outlives its first subscriber, so it must not inherit that step's trace or log context.
-            self._open[shared] = asyncio.get_running_loop().create_task(self._follow(shared), context=Context())
-        shared.add(version, listener)
+            self._open[shared_watch] = asyncio.get_running_loop().create_task(
+                self._follow(shared_watch), context=Context()
+            )
+        shared_watch.add(version, listener)
 
         def leave() -> None:
-            shared.remove(listener)
+            shared_watch.remove(listener)
             unused = [watch for watch in self._open if not watch.listeners]
             for oldest in unused[:-_MOST_UNUSED]:
                 self._open.pop(oldest).cancel()
@@ -74,45 +78,45 @@ class SharedWatches:
 
         A subscription from that version shares the open watch, and needs no request.
         """
-        return next((str(each.at) for each in self._open if each.place == (kind, namespace)), "")
+        return next((str(each.latest_version) for each in self._open if each.place == (kind, namespace)), "")
 
     async def close(self) -> None:
         for task in self._open.values():
             task.cancel()
         await asyncio.gather(*self._open.values(), return_exceptions=True)
 
-    async def _follow(self, shared: _SharedWatch) -> None:
+    async def _follow(self, shared_watch: _SharedWatch) -> None:
         """Runs a shared watch, and restarts it whenever it ends, for as long as it has listeners.
 
         It resumes at its last version. If the server no longer has that version, it begins with all existing objects.
         """
-        version = str(shared.since)
+        version = str(shared_watch.oldest_version)
         try:
             while True:
                 try:
                     with suppress(TimeoutError):
-                        await shared.receive(self._watch, version)
-                    version = str(shared.at)
+                        await shared_watch.receive(self._watch, version)
+                    version = str(shared_watch.latest_version)
                 except ClusterError as error:
                     _log.debug("a shared watch failed: %s", error)
-                    version = "" if error.status == 410 else str(shared.at)
-                if not shared.listeners:
+                    version = "" if error.status == 410 else str(shared_watch.latest_version)
+                if not shared_watch.listeners:
                     return
                 await asyncio.sleep(_PAUSE_SECONDS)
         finally:
-            self._open.pop(shared, None)
+            self._open.pop(shared_watch, None)
 
 
 class _SharedWatch:
     """One open watch, with its listeners and a buffer of recent events for late subscribers.
 
-    since  the buffer has all events after this version
-    at     the latest version received
+    oldest_version  the buffer has all events after this version
+    latest_version  the latest version received
     """
 
     def __init__(self, place: tuple[Kind, str], since: int) -> None:
         self.place = place
-        self.since = self.at = since
+        self.oldest_version = self.latest_version = since
         self.listeners: dict[Callable[[Event], None], int] = {}
         self._recent: deque[tuple[int, Event]] = deque()
         self._timeout: asyncio.Timeout | None = None
@@ -138,7 +142,7 @@ class _SharedWatch:
                 self._restart_timeout()
                 async for event in events:
                     at = int(event["object"]["metadata"]["resourceVersion"])
-                    self.at = max(self.at, at)
+                    self.latest_version = max(self.latest_version, at)
                     if self.listeners:
                         self._restart_timeout()
                     if event["type"] != "BOOKMARK":
@@ -154,7 +158,7 @@ class _SharedWatch:
     def _publish(self, version: int, event: Event) -> None:
         self._recent.append((version, event))
         if len(self._recent) > _REMEMBERED:
-            self.since = max(self.since, self._recent.popleft()[0])
+            self.oldest_version = max(self.oldest_version, self._recent.popleft()[0])
         for listener, since in list(self.listeners.items()):
             if version > since:
                 _deliver(event, listener)

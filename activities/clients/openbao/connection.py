@@ -87,9 +87,11 @@ Body = dict[str, Any]
 class OpenBaoConnection:
     """Sends requests to OpenBao with one token. Its methods block, and only one thread may use it at a time."""
 
-    def __init__(self, bao: OpenBaoAddress, context: ssl.SSLContext, jwt: str, seconds: float, until: float) -> None:
-        if not bao.server.startswith("https://"):
-            raise OpenBaoError(f"OpenBao URL {bao.server!r} in the secret store must use https://", transient=False)
+    def __init__(
+        self, address: OpenBaoAddress, context: ssl.SSLContext, jwt: str, seconds: float, until: float
+    ) -> None:
+        if not address.server.startswith("https://"):
+            raise OpenBaoError(f"OpenBao URL {address.server!r} in the secret store must use https://", transient=False)
         self._session = _NoRedirectSession()
         self._session.trust_env = False
         self._session.adapters.clear()
@@ -97,21 +99,21 @@ class OpenBaoConnection:
         read_own_writes(self._session)
         # Use hvac's raw adapter, because `hvac.Client` takes tokens, addresses and certificates from the environment.
         self._adapter = hvac.adapters.RawAdapter(
-            base_uri=bao.server,
+            base_uri=address.server,
             token="",
             verify=True,
             session=self._session,
             allow_redirects=False,
             ignore_exceptions=True,
         )
-        self._bao = bao
+        self._address = address
         self._jwt = jwt
         self._default_seconds = seconds
         self._until = until
 
     def login(self, mount: str) -> None:
         try:
-            answer = self.ask("POST", f"auth/{mount}/login", {"role": ROLE, "jwt": self._jwt}) or {}
+            answer = self.request("POST", f"auth/{mount}/login", {"role": ROLE, "jwt": self._jwt}) or {}
         except OpenBaoError as error:
             if error.status != 403:
                 raise
@@ -123,14 +125,20 @@ class OpenBaoConnection:
             raise OpenBaoError(f"OpenBao returned no token for POST auth/{mount}/login", transient=False)
         self._adapter.token = token
 
-    def ask(
-        self, method: str, path: str, body: Body | None = None, *, absent: bool = False, seconds: float | None = None
+    def request(
+        self,
+        method: str,
+        path: str,
+        body: Body | None = None,
+        *,
+        missing_ok: bool = False,
+        seconds: float | None = None,
     ) -> Body | None:
         """Sends a request and returns the response's body. Raises `OpenBaoError`.
 
-        With `absent`, a 404 for a missing entry returns None. A 404 for a missing mount still raises.
+        With `missing_ok`, a 404 for a missing entry returns None. A 404 for a missing mount still raises.
         """
-        url = f"{self._bao.server.rstrip('/')}/v1/{path}"
+        url = f"{self._address.server.rstrip('/')}/v1/{path}"
         with (
             request_span(_tracer, method, path.split("/")[0], url, {"openbao.path": path}) as span,
             openbao_request(method) as answered,
@@ -146,13 +154,13 @@ class OpenBaoConnection:
                 raise OpenBaoError(self._redacted(text), reason=reason, untrusted=_is_untrusted_ca(cause)) from None
             span.set_attribute("http.response.status_code", status)
             answered(status)
-            return self._parse_response(method, path, status, data, absent=absent)
+            return self._parse_response(method, path, status, data, missing_ok=missing_ok)
 
-    def _parse_response(self, method: str, path: str, status: int, data: bytes, *, absent: bool) -> Body | None:
+    def _parse_response(self, method: str, path: str, status: int, data: bytes, *, missing_ok: bool) -> Body | None:
         if 200 <= status < 300:
             return _parse_json_object(data) or {}
         text = self._redacted(_error_text(data))
-        if absent and status == 404 and _NO_ROUTE not in text:
+        if missing_ok and status == 404 and _NO_ROUTE not in text:
             return None
         is_from_proxy = status == 503 and "errors" not in (_parse_json_object(data) or {})
         hint = _NO_BACKEND if is_from_proxy else _error_hint(status, path, text)
@@ -184,16 +192,16 @@ class OpenBaoConnection:
 
     def _namespace_of(self, path: str) -> str:
         """Returns the OpenBao namespace for this path. A store may set a separate namespace for the paths `auth/`."""
-        if path.startswith("auth/") and self._bao.auth_namespace is not None:
-            return self._bao.auth_namespace
-        return self._bao.namespace
+        if path.startswith("auth/") and self._address.auth_namespace is not None:
+            return self._address.auth_namespace
+        return self._address.namespace
 
     def close(self) -> None:
         """Revokes the token. A failure is only logged, because the token expires within minutes."""
         try:
             if self._adapter.token:
                 self._until = max(self._until, time.monotonic() + _CONNECT_SECONDS)
-                self.ask("POST", "auth/token/revoke-self", {})
+                self.request("POST", "auth/token/revoke-self", {})
         except OpenBaoError as error:
             _log.warning("the OpenBao token could not be revoked: %s", error)
         finally:
@@ -233,9 +241,9 @@ class _FixedTlsAdapter(requests.adapters.HTTPAdapter):
         """Does nothing, because the TLS context controls verification."""
 
 
-def build_tls_context(pair: Mapping[str, bytes]) -> ssl.SSLContext:
+def build_tls_context(tls_data: Mapping[str, bytes]) -> ssl.SSLContext:
     """Returns a context for TLS 1.2 or newer that trusts only `ca.crt` and presents the client certificate."""
-    lacking = [key for key in ("ca.crt", "tls.crt", "tls.key") if not pair.get(key)]
+    lacking = [key for key in ("ca.crt", "tls.crt", "tls.key") if not tls_data.get(key)]
     if lacking:
         raise OpenBaoError(
             f"the client certificate for OpenBao is incomplete: no {', '.join(lacking)}", transient=False
@@ -245,8 +253,8 @@ def build_tls_context(pair: Mapping[str, bytes]) -> ssl.SSLContext:
     # Allow partial chains, because `ca.crt` may contain a company's intermediate CA without its root.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
-        context.load_verify_locations(cadata=_pem(pair, "ca.crt").decode())
-        with anonymous_file(_pem(pair, "tls.crt") + _pem(pair, "tls.key")) as file:
+        context.load_verify_locations(cadata=_pem(tls_data, "ca.crt").decode())
+        with anonymous_file(_pem(tls_data, "tls.crt") + _pem(tls_data, "tls.key")) as file:
             context.load_cert_chain(file)
     except (ssl.SSLError, ValueError) as error:
         reason = getattr(error, "reason", None) or type(error).__name__
@@ -254,9 +262,9 @@ def build_tls_context(pair: Mapping[str, bytes]) -> ssl.SSLContext:
     return context
 
 
-def _pem(pair: Mapping[str, bytes], key: str) -> bytes:
+def _pem(tls_data: Mapping[str, bytes], key: str) -> bytes:
     try:
-        return text_files.pem(pair[key])
+        return text_files.pem(tls_data[key])
     except text_files.UnreadableContent as error:
         raise OpenBaoError(
             f"the client certificate for OpenBao cannot be used: {key} {error}", transient=False

@@ -48,20 +48,20 @@ class OpenBao:
 
     @asynccontextmanager
     async def session(
-        self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float | None = None
+        self, address: OpenBaoAddress, tls_data: Mapping[str, bytes], until: float, seconds: float | None = None
     ) -> AsyncIterator[SessionReader]:
         """Opens a logged-in session.
 
-        pair     the data of a TLS Secret
-        until    the monotonic deadline of all requests
-        seconds  a shorter time limit for each request
+        tls_data  the data of a TLS Secret
+        until     the monotonic deadline of all requests
+        seconds   a shorter time limit for each request
         """
         limit = min(seconds or self._seconds, self._seconds)
         busy = OpenBaoError(
-            f"OpenBao did not respond in time, and other orders are already waiting for it ({bao.server})"
+            f"OpenBao did not respond in time, and other orders are already waiting for it ({address.server})"
         )
-        async with slots.use_backend(bao.server, busy):
-            opening = _in_thread(self._pool, lambda: self._open(bao, dict(pair), until, limit))
+        async with slots.use_backend(address.server, busy):
+            opening = _in_thread(self._pool, lambda: self._open(address, dict(tls_data), until, limit))
             try:
                 connection = await asyncio.shield(opening)
             except asyncio.CancelledError:
@@ -72,7 +72,9 @@ class OpenBao:
             finally:
                 await asyncio.shield(_in_thread(self._pool, connection.close))
 
-    def _open(self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float) -> OpenBaoConnection:
+    def _open(
+        self, address: OpenBaoAddress, tls_data: Mapping[str, bytes], until: float, seconds: float
+    ) -> OpenBaoConnection:
         # Import this module only when it is needed, because it loads hvac, which is slow to import.
         from activities.clients.openbao.connection import OpenBaoConnection, build_tls_context
 
@@ -87,9 +89,9 @@ class OpenBao:
                     " operator's ServiceAccount"
                 )
             raise OpenBaoError(text, transient=False) from None
-        connection = OpenBaoConnection(bao, build_tls_context(pair), jwt, seconds, until)
+        connection = OpenBaoConnection(address, build_tls_context(tls_data), jwt, seconds, until)
         try:
-            connection.login(bao.mount)
+            connection.login(address.mount)
         except BaseException:
             connection.close()
             raise
@@ -115,19 +117,19 @@ class Session:
 
     async def read_role(self, name: str) -> Body | None:
         """Returns the role as OpenBao stores it, or None if it does not exist."""
-        response = await self._run(lambda: self._connection.ask("GET", _role_path(name), absent=True))
+        response = await self._run(lambda: self._connection.request("GET", _role_path(name), missing_ok=True))
         if response is None:
             return None
         return dict(response.get("data") or {})
 
     async def write_role(self, name: str, role: Body) -> None:
-        await self._run(lambda: self._connection.ask("POST", _role_path(name), role))
+        await self._run(lambda: self._connection.request("POST", _role_path(name), role))
 
     async def revoke(self, name: str) -> None:
         """Revokes the role's leases synchronously, so that its users are gone before the role is deleted."""
         path = f"sys/leases/revoke-prefix/{creds_path(name)}"
         try:
-            await self._run(lambda: self._connection.ask("POST", path, {"sync": True}, absent=True))
+            await self._run(lambda: self._connection.request("POST", path, {"sync": True}, missing_ok=True))
         except OpenBaoError as error:
             # OpenBao returns 400 if it cannot drop a user in the database.
             if error.status != 400:
@@ -136,19 +138,19 @@ class Session:
 
     async def delete_role(self, name: str) -> None:
         """Deletes the role if it exists."""
-        await self._run(lambda: self._connection.ask("DELETE", _role_path(name), absent=True))
+        await self._run(lambda: self._connection.request("DELETE", _role_path(name), missing_ok=True))
 
     async def run(self, name: str, role: Body, seconds: float | None = None) -> bool:
         """Runs SQL on the MariaDB through a temporary role. Returns False if a statement fails with `TAKEN`.
 
         seconds  the time limit for the MariaDB, to which OpenBao's own latency is added
         """
-        begun = time.monotonic()
+        started_at = time.monotonic()
         await self.write_role(name, role)
         if seconds is not None:
-            seconds += time.monotonic() - begun
+            seconds += time.monotonic() - started_at
         try:
-            await self._run(lambda: self._connection.ask("GET", creds_path(name), seconds=seconds))
+            await self._run(lambda: self._connection.request("GET", creds_path(name), seconds=seconds))
         except OpenBaoError as error:
             # Ignore a failure of this cleanup, so that it does not hide the original error.
             with suppress(OpenBaoError):
@@ -163,8 +165,8 @@ class Session:
         """Like `run`, for SQL that changes nothing. A read-only check may call it, because the role is temporary."""
         return await self.run(name, script, seconds)
 
-    async def _run(self, ask: Callable[[], Answer]) -> Answer:
-        asking = _in_thread(self._pool, ask)
+    async def _run(self, send_request: Callable[[], Answer]) -> Answer:
+        asking = _in_thread(self._pool, send_request)
         try:
             return await asyncio.shield(asking)
         finally:

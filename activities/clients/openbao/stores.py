@@ -42,4 +42,4 @@ async def openbao_address_in_store(
             " spec.provider.vault: set spec.secretStoreRef of the ControlPlane to a store with that provider",
             transient=False,
         )
-    return OpenBaoAddress.of(VaultProvider.model_validate(provider.get("vault") or {}))
+    return OpenBaoAddress.from_provider(VaultProvider.model_validate(provider.get("vault") or {}))

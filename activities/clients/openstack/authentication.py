@@ -58,7 +58,7 @@ def auth_plugin(auth_url: str, auth: Mapping[str, Any]) -> v3.Auth:
     return v3.ApplicationCredential(auth_url, **unscoped)
 
 
-def is_keystones_refusal(error: exceptions.HttpError) -> bool:
+def is_keystone_rejection(error: exceptions.HttpError) -> bool:
     """True for a 401, or the 404 for an unknown application credential, with the body of Keystone's errors."""
     try:
         body = error.response.json()["error"] if error.response is not None else {}

@@ -46,10 +46,10 @@ _APIS = {
 }
 
 
-def log_in(clouds_yaml: str, cloud_name: str, authority: str) -> tuple[str, datetime]:
+def log_in(clouds_yaml: str, cloud_name: str, ca_pem: str) -> tuple[str, datetime]:
     """Returns a token and its expiry. Raises `CredentialRejected`, or `OpenStackError` for any other failure."""
     auth_url, auth = _parse_cloud(clouds_yaml, cloud_name)
-    with _session(auth_url, authority, _LOGIN_SECONDS) as session:
+    with _session(auth_url, ca_pem, _LOGIN_SECONDS) as session:
         try:
             access = authentication.auth_plugin(auth_url, auth).get_access(session)
             return str(access.auth_token), access.expires  # type: ignore[return-value]
@@ -57,7 +57,7 @@ def log_in(clouds_yaml: str, cloud_name: str, authority: str) -> tuple[str, date
             raise CredentialRejected("Keystone requires a second factor for the admin user") from None
         except exceptions.HttpError as error:
             # Any 401 counts, because a proxy may have replaced the body of Keystone's response.
-            if error.http_status == 401 or authentication.is_keystones_refusal(error):
+            if error.http_status == 401 or authentication.is_keystone_rejection(error):
                 raise CredentialRejected("Keystone rejected the admin credential") from None
             raise OpenStackError(f"Keystone at {auth_url} returned HTTP {error.http_status}") from None
         except (exceptions.InvalidResponse, LookupError, TypeError, ValueError):
@@ -65,14 +65,14 @@ def log_in(clouds_yaml: str, cloud_name: str, authority: str) -> tuple[str, date
 
 
 def put_quotas(
-    token: str, authority: str, service: str, base_url: str, project_id: str, limits: Mapping[str, int], seconds: float
+    token: str, ca_pem: str, service: str, base_url: str, project_id: str, limits: Mapping[str, int], seconds: float
 ) -> Mapping[str, Any]:
     """Sets these limits, and returns all limits that the service then reports. Raises `OpenStackError`."""
     api = _APIS[service]
     root = base_url.rstrip("/").removesuffix("/v2.0") if service == "network" else base_url.rstrip("/")
     url = f"{root}/{api.path}/{quote(project_id, safe='')}"
     headers = {**api.headers, "Accept": "application/json", "X-Auth-Token": token}
-    with request_span(_tracer, "PUT", api.path, url, {}) as span, _session(base_url, authority, seconds) as session:
+    with request_span(_tracer, "PUT", api.path, url, {}) as span, _session(base_url, ca_pem, seconds) as session:
         response = session.put(url, json={api.envelope: dict(limits)}, headers=headers, raise_exc=False, log=False)
         status = response.status_code
         span.set_attribute("http.response.status_code", status)
@@ -86,15 +86,15 @@ def put_quotas(
 
 
 @contextmanager
-def _session(url: str, authority: str, seconds: float) -> Iterator[Session]:
-    """Yields a session that trusts only `authority`, or the public CAs if that is empty."""
-    with anonymous_file(authority.encode()) as ca_file, closing(requests.Session()) as transport:
+def _session(url: str, ca_pem: str, seconds: float) -> Iterator[Session]:
+    """Yields a session that trusts only `ca_pem`, or the public CAs if that is empty."""
+    with anonymous_file(ca_pem.encode()) as ca_file, closing(requests.Session()) as transport:
         transport.trust_env = False
         transport.mount("https://", authentication.VerifyingAdapter())
         try:
             if proxy := proxies.for_server(URL(url)):
                 transport.proxies = {"all": str(proxy)}
-            yield Session(session=transport, verify=ca_file if authority else True, timeout=seconds, redirect=False)
+            yield Session(session=transport, verify=ca_file if ca_pem else True, timeout=seconds, redirect=False)
         except exceptions.SSLError as error:
             cause = authentication.innermost_error_text(error)
             raise OpenStackError(f"{url} cannot be verified with the ControlPlane's CA ({cause})") from None

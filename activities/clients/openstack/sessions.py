@@ -35,14 +35,14 @@ class AdminCredential:
     """A ControlPlane's admin credential. A change of any field permits a new authentication attempt.
 
     plane           `namespace/name` of the ControlPlane
-    authority       the CA certificates for Keystone and the services, or empty for the public CAs
+    ca_pem          the CA certificates for Keystone and the services, or empty for the public CAs
     verified_since  the transition time of `AdminCredentialReady`
     """
 
     plane: str
     clouds_yaml: str = field(repr=False)
     cloud_name: str
-    authority: str
+    ca_pem: str
     verified_since: datetime | None
 
 
@@ -100,7 +100,7 @@ class OpenStack:
             # Import this module only when it is needed, because most installations set no quotas.
             from activities.clients.openstack import connection
 
-            return connection.log_in(admin.clouds_yaml, admin.cloud_name, admin.authority)
+            return connection.log_in(admin.clouds_yaml, admin.cloud_name, admin.ca_pem)
 
         lifetime = 0.0
         try:
@@ -132,7 +132,7 @@ class OpenStack:
             # The socket's timeout is the later one, so that every timeout has the same message.
             seconds = deadline - time.monotonic() + 1
             token = session.attempt.token
-            return connection.put_quotas(token, session.admin.authority, service, url, project_id, limits, seconds)
+            return connection.put_quotas(token, session.admin.ca_pem, service, url, project_id, limits, seconds)
 
         async with turn, self._request(session.admin, url, deadline):
             try:

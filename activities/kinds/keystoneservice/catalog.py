@@ -25,36 +25,36 @@ _TYPES = ServiceTypes()
 
 
 @implements(kind.PROVISION_CATALOG)
-async def provision_catalog(shared: StepContext) -> Decision:
+async def provision_catalog(step_context: StepContext) -> Decision:
     """Probes for the service, then creates it and its endpoints."""
-    ctx = ServiceContext.of(shared)
+    ctx = ServiceContext.from_context(step_context)
     order = ctx.order
     catalog = ctx.spec.catalog
     async with await ctx.projection() as projection:
         if catalog is None:
-            reading = await ctx.read(projection, CATALOG)
+            read_result = await ctx.read(projection, CATALOG)
         else:
             entry = manifests.catalog_manifests(order, catalog)
-            reading = await ctx.read(projection, CATALOG, [(entry.service, entry.probe)])
-            await projection.expect_missing(*entry.read_by_name(projection.seen))
+            read_result = await ctx.read(projection, CATALOG, [(entry.service, entry.probe)])
+            await projection.expect_missing(*entry.read_by_name(projection.observed))
 
-        def decide(seen: Observed) -> Decision:
-            former = ctx.former_identity(reading, seen)
-            sweep = ctx.decide_sweep(CATALOG.children, former, seen)
-            return decide_catalog(order, catalog, seen, sweep, former.description)
+        def decide(observed: Observed) -> Decision:
+            former_identity = ctx.former_identity(read_result, observed)
+            removal = ctx.decide_sweep(CATALOG.children, former_identity, observed)
+            return decide_catalog(order, catalog, observed, removal, former_identity.description)
 
         decision = await ctx.drive(projection, decide)
-        await ctx.release_former_claims(reading, projection, ready=decision.verdict.status)
+        await ctx.release_former_claims(read_result, projection, ready=decision.verdict.status)
 
     on_regions = ""
     if catalog is not None and decision.verdict.status:
-        on_regions = describe_regionless_endpoints(manifests.catalog_manifests(order, catalog), projection.seen)
-        decision = warn_about_other_services(decision, await _other_services(ctx, catalog, projection.seen))
+        on_regions = describe_regionless_endpoints(manifests.catalog_manifests(order, catalog), projection.observed)
+        decision = warn_about_other_services(decision, await _other_services(ctx, catalog, projection.observed))
         # This check comes last, so that a failure still lets the step reconcile the catalog and release old claims.
         if catalog.registered_limits and (refusal := unsupported.check_limits(await _list_role_assignments(ctx))):
             return replace(decision, verdict=refusal)
     on_unknown_children = unmanaged_children.describe(
-        unmanaged_children.mentions(unsupported.unsupported_children(ctx.marks, projection.seen))
+        unmanaged_children.mentions(unsupported.unsupported_children(ctx.marks, projection.observed))
     )
     return unmanaged_children.with_remarks(
         decision, unsupported.describe_limits(catalog), on_unknown_children, on_regions
@@ -69,9 +69,9 @@ async def _list_role_assignments(ctx: ServiceContext) -> list[Child]:
     return [parse_child(KORC_ROLE_ASSIGNMENT, raw) for raw in listed["items"]]
 
 
-async def _other_services(ctx: ServiceContext, catalog: Catalog, seen: Observed) -> list[Child]:
+async def _other_services(ctx: ServiceContext, catalog: Catalog, observed: Observed) -> list[Child]:
     """Returns the K-ORC Services of other orders that have the same type, or an alias of it."""
-    own = ctx.children.own(KORC_SERVICE, "service", seen)
+    own = ctx.children.find_owned(KORC_SERVICE, "service", observed)
     # The list is not part of the projection, because no write depends on the children of other orders.
     listed = await ctx.management.list(KORC_SERVICE, ctx.plane.namespace)
     services = (parse_child(KORC_SERVICE, raw) for raw in listed["items"])

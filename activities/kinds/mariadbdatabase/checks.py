@@ -28,7 +28,7 @@ _SECONDS_FOR_CHECKS = 12.0
 
 
 async def check_user_and_schema(
-    ctx: DatabaseContext, seen: Observed, session: SessionReader, user: bytes
+    ctx: DatabaseContext, observed: Observed, session: SessionReader, user: bytes
 ) -> ServerReport:
     """Checks the delivered user and the schema. A check that fails reports no fault."""
     if ctx.inputs.order.paused or not user:
@@ -36,11 +36,11 @@ async def check_user_and_schema(
     dropped_user = ""
     lost_key = ""
     try:
-        if credential.new_requests(ctx.order, seen) and _is_short_of_time(ctx):
+        if credential.new_requests(ctx.order, observed) and _is_near_deadline(ctx):
             return ServerReport()
-        if await _has_lost_access(ctx, seen, session, user):
+        if await _has_lost_access(ctx, observed, session, user):
             dropped_user = fingerprint(user)
-        if not (dropped_user and _is_short_of_time(ctx)):
+        if not (dropped_user and _is_near_deadline(ctx)):
             lost_key = await _recreate_schema_if_dropped(ctx, session)
     except OpenBaoError as error:
         _log.info("the delivered user and its schema could not be checked: %s", error, extra=ctx.log)
@@ -71,15 +71,15 @@ async def record_loss_if_missing(ctx: DatabaseContext, session: SessionReader) -
         await _record_loss(ctx)
 
 
-def _is_short_of_time(ctx: DatabaseContext) -> bool:
+def _is_near_deadline(ctx: DatabaseContext) -> bool:
     return ctx.seconds_left < _SECONDS_FOR_CHECKS
 
 
-async def _has_lost_access(ctx: DatabaseContext, seen: Observed, session: SessionReader, user: bytes) -> bool:
+async def _has_lost_access(ctx: DatabaseContext, observed: Observed, session: SessionReader, user: bytes) -> bool:
     """True if the MariaDB reports that the delivered user has been dropped or locked, or has no grant."""
     # Skip the check until the status reports the current credential as delivered. Otherwise a wrong result could make
     # the order fetch new credentials in a loop.
-    if ctx.inputs.order.status.get("credentialsRefreshedAt") != credential.refresh_time(ctx.order, seen):
+    if ctx.inputs.order.status.get("credentialsRefreshedAt") != credential.refresh_time(ctx.order, observed):
         return False
     check_user = users.check_user_script(user, ctx.plane.keystone_namespace)
     return not await session.query(ctx.checking_role_name, check_user, _CHECK_SECONDS)

@@ -61,12 +61,12 @@ _DEFAULT_STORE = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
 class DatabaseContext(StepContext):
     """A step context with accessors for a MariaDBDatabase.
 
-    bao           OpenBao's address, once the step has read it
-    journal       set by `resuming`, for work that may need several attempts
-    is_childless  the step has found neither a Database nor a generator of the order
+    openbao_address  OpenBao's address, once the step has read it
+    journal          set by `resuming`, for work that may need several attempts
+    is_childless     the step has found neither a Database nor a generator of the order
     """
 
-    bao: OpenBaoAddress = field(default_factory=OpenBaoAddress)
+    openbao_address: OpenBaoAddress = field(default_factory=OpenBaoAddress)
     journal: Journal | None = None
     is_childless: bool = False
 
@@ -114,7 +114,7 @@ class DatabaseContext(StepContext):
             namespace_uid=order.namespace_uid,
             spec=self.spec,
             plane=self.plane,
-            bao=self.bao,
+            bao=self.openbao_address,
             # The status alone proves nothing. Earlier releases also wrote a role name into that of a rejected order.
             new=self.is_childless or not self.status.role_name,
             inherited=order.secret_metadata,
@@ -136,13 +136,13 @@ async def find_openbao(ctx: DatabaseContext) -> OpenBaoAddress | None:
     if ctx.inputs.plane is not None:
         store_ref = ctx.plane.store_ref
         with suppress(UnsupportedProvider):
-            if bao := await openbao_address_in_store(ctx.management, store_ref, namespace):
-                return bao
+            if openbao_address := await openbao_address_in_store(ctx.management, store_ref, namespace):
+                return openbao_address
 
     name = manifests.credentials_name(ctx.inputs.ref)
     generator = await ctx.read_once(ctx.management, VAULT_DYNAMIC_SECRET, namespace, name)
     if generator is not None:
-        return OpenBaoAddress.of(VaultProvider.model_validate(generator["spec"]["provider"]))
+        return OpenBaoAddress.from_provider(VaultProvider.model_validate(generator["spec"]["provider"]))
     try:
         return await openbao_address_or_default(ctx.management, store_ref, namespace)
     except UnsupportedProvider:
@@ -156,7 +156,7 @@ async def explain_missing_store(ctx: DatabaseContext) -> AsyncIterator[None]:
         yield
     except OpenBaoError as error:
         namespace = ctx.plane.namespace
-        default_is_silent = not error.status and ctx.bao == OpenBaoAddress()
+        default_is_silent = not error.status and ctx.openbao_address == OpenBaoAddress()
         if default_is_silent and not await openbao_address_in_store(ctx.management, ctx.plane.store_ref, namespace):
             advice = "create it"
             if ctx.plane.has_default_store:
@@ -256,19 +256,19 @@ def decode_secret_data(secret: Object | None) -> dict[str, bytes]:
 
 
 def open_session(
-    ctx: DatabaseContext, bao: OpenBaoAddress, client: dict[str, bytes]
+    ctx: DatabaseContext, openbao_address: OpenBaoAddress, client: dict[str, bytes]
 ) -> AbstractAsyncContextManager[SessionReader]:
     """Logs in to OpenBao. The session's requests end early enough for the step to report a timeout."""
     now = time.monotonic()
     if ctx.guard is not None and ctx.guard.extends_deadline:
-        return ctx.openbao.session(bao, client, now + _LOCKOUT_SESSION_SECONDS, _LOCKOUT_REQUEST_SECONDS)
+        return ctx.openbao.session(openbao_address, client, now + _LOCKOUT_SESSION_SECONDS, _LOCKOUT_REQUEST_SECONDS)
     until = now + max(ctx.seconds_left, 0) + _REQUEST_SECONDS - _MARGIN_SECONDS
     if not ctx.plane_is_gone:
-        return ctx.openbao.session(bao, client, until)
+        return ctx.openbao.session(openbao_address, client, until)
     if is_last_attempt():
         # Shorten the session, because a slow OpenBao must not block the deletion once the ControlPlane is gone.
         until = now + SECONDS_WITHOUT_PLANE
-    return ctx.openbao.session(bao, client, until, SECONDS_WITHOUT_PLANE)
+    return ctx.openbao.session(openbao_address, client, until, SECONDS_WITHOUT_PLANE)
 
 
 def cluster_unavailable(condition: str, plane: ControlPlane, error: Exception) -> Decision:

@@ -17,7 +17,7 @@ from activities.kinds.mariadbdatabase.context import (
 )
 from activities.kinds.mariadbdatabase.revocation import (
     RevocationResult,
-    confirm_end,
+    confirm_revoked,
     confirm_servers,
     own_users,
     remove_role,
@@ -43,12 +43,12 @@ _WHAT = "database users"
 
 
 @implements(kind.DROP_USERS)
-async def drop_users(shared: StepContext, lockout: Lockout) -> LockoutProgress:
+async def drop_users(step_context: StepContext, lockout: Lockout) -> LockoutProgress:
     """Drops or locks the order's SQL users for a lockout.
 
     `revoke --undo` finishes that work too. If OpenBao fails then, the undo reports that and does not wait.
     """
-    ctx = DatabaseContext.of(shared)
+    ctx = DatabaseContext.from_context(step_context)
     try:
         progress = await _drop_users(ctx)
     except OpenBaoError as error:
@@ -66,35 +66,37 @@ async def drop_users(shared: StepContext, lockout: Lockout) -> LockoutProgress:
 async def _drop_users(ctx: DatabaseContext) -> LockoutProgress:
     namespace = ctx.plane.namespace
     record = await unrevoked.read(ctx)
-    async with ctx.projection_over({}, may_lack=(EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)) as projection:
+    async with ctx.projection_over({}, optional_kinds=(EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)) as projection:
         await projection.list(namespace, (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET))
-        could_fetch = bool(projection.seen.of_kind(EXTERNAL_SECRET))
-        has_children = bool(projection.seen.children)
+        could_fetch = bool(projection.observed.of_kind(EXTERNAL_SECRET))
+        has_children = bool(projection.observed.children)
 
-        bao = await find_openbao(ctx)
-        if bao is None:
+        openbao_address = await find_openbao(ctx)
+        if openbao_address is None:
             return _without_openbao(namespace, record, has_children=has_children)
-        is_role_removed = await remove_role(ctx, bao)
+        is_role_removed = await remove_role(ctx, openbao_address)
         if not is_role_removed:
             return _without_openbao(namespace, record, has_children=has_children)
 
         schema_name = record.schema_name if record else await _declared_schema(ctx)
-        own = await own_users(ctx, schema_name, ctx.plane.keystone_namespace)
+        db_users = await own_users(ctx, schema_name, ctx.plane.keystone_namespace)
         servers = await ReplicatedServers.read(ctx)
-        async with open_session(ctx, bao, await read_client_certificate(ctx)) as session:
-            end = await confirm_end(ctx, session, own)
+        async with open_session(ctx, openbao_address, await read_client_certificate(ctx)) as session:
+            end = await confirm_revoked(ctx, session, db_users)
             if end is RevocationResult.LOGINS_LEFT:
-                remedy = users.describe_lock(own.schema, own.delivered)
+                remedy = users.describe_lock(db_users.schema, db_users.delivered_user)
                 return access_unchangeable(
                     _WHAT, f"OpenBao has no lease for some of the database users, so it cannot revoke them. {remedy}."
                 )
-            remark = await confirm_servers(session, own, servers, end)
+            remark = await confirm_servers(session, db_users, servers, end)
         if not could_fetch:
             return access_done(_WHAT, remark)
-        removing = await projection.drive(lambda seen: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, seen))
+        decision = await projection.drive(
+            lambda observed: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, observed)
+        )
     # Revoke again, because a fetch by External Secrets that was in progress may have just created another user.
-    await remove_role(ctx, bao)
-    return progress_from_removal(_WHAT, removing, remark)
+    await remove_role(ctx, openbao_address)
+    return progress_from_removal(_WHAT, decision, remark)
 
 
 def _without_openbao(
@@ -114,8 +116,8 @@ async def _declared_schema(ctx: DatabaseContext) -> str:
     """Returns the schema that the order's Database names, or an empty string. A lockout does not read the order."""
     name = manifests.database_name(ctx.inputs.ref)
     try:
-        keystone = await keystone_cluster(ctx)
-        listed = await keystone.list(DATABASE, ctx.plane.keystone_namespace, name=name)
+        server_cluster = await keystone_cluster(ctx)
+        listed = await server_cluster.list(DATABASE, ctx.plane.keystone_namespace, name=name)
     except NotServed:
         return ""
     return next((manifests.schema_of(raw["spec"], name) for raw in listed["items"]), "")

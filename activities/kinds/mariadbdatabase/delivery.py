@@ -30,12 +30,12 @@ _STATUS_SECONDS = 3.0
 
 
 @implements(kind.DELIVER)
-async def deliver_database(shared: StepContext) -> Decision:
+async def deliver_database(step_context: StepContext) -> Decision:
     """Writes the credential and the database's address into the Secret beside the order."""
-    ctx = DatabaseContext.of(shared)
+    ctx = DatabaseContext.from_context(step_context)
     try:
-        to = delivery.address(ctx.order, await _read_server(ctx))
-        if to is None:
+        address = delivery.address(ctx.order, await _read_server(ctx))
+        if address is None:
             return delivery.report_missing_address(ctx.order)
         ca = await _read_ca(ctx)
     except (UnregisteredCluster, BadKubeconfig) as error:
@@ -46,9 +46,9 @@ async def deliver_database(shared: StepContext) -> Decision:
         ctx.read_once(ctx.management, SECRET, ctx.plane.namespace, name),
         ctx.read_once(ctx.management, EXTERNAL_SECRET, ctx.plane.namespace, name),
     )
-    values = _secret_data(ctx, to, decode_secret_data(credential), ca)
+    values = _secret_data(ctx, address, decode_secret_data(credential), ca)
     fingerprints = {key: fingerprint(value) for key, value in values.items()}
-    return await _deliver(ctx, SecretContent(to, fingerprints, _refresh_time(external_secret)), values)
+    return await _deliver(ctx, SecretContent(address, fingerprints, _refresh_time(external_secret)), values)
 
 
 async def _deliver(ctx: DatabaseContext, content: SecretContent, values: dict[str, bytes]) -> Decision:
@@ -58,11 +58,13 @@ async def _deliver(ctx: DatabaseContext, content: SecretContent, values: dict[st
     def fill(body: Object) -> Object:
         return {**body, "data": {key: b64encode(value).decode() for key, value in values.items()}}
 
-    async with ctx.projection_over({SECRET: ctx.home}, fill=fill) as projection:
+    async with ctx.projection_over({SECRET: ctx.order_cluster}, fill=fill) as projection:
         await projection.get(secret)
-        former_user = _username_fingerprint(projection.seen.of(secret))
-        decision = await projection.drive(lambda seen: delivery.decide_delivery(order, content, seen.of(secret)))
-        live = projection.seen.of(secret)
+        former_user = _username_fingerprint(projection.observed.get(secret))
+        decision = await projection.drive(
+            lambda observed: delivery.decide_delivery(order, content, observed.get(secret))
+        )
+        live = projection.observed.get(secret)
 
     if ctx.read_only or former_user in ("", _username_fingerprint(live)):
         return decision
@@ -73,13 +75,15 @@ async def _deliver(ctx: DatabaseContext, content: SecretContent, values: dict[st
     return delivery.decide_delivery(order, replace(content, refreshed_at=refreshed_at), live)
 
 
-def _secret_data(ctx: DatabaseContext, to: Address, credential: dict[str, bytes], ca: bytes | None) -> dict[str, bytes]:
+def _secret_data(
+    ctx: DatabaseContext, address: Address, credential: dict[str, bytes], ca: bytes | None
+) -> dict[str, bytes]:
     """Returns the data of the delivered Secret. `ca` is None if no CA is delivered."""
     user = credential.get("username", b"")
     password = credential.get("password", b"")
     values = {
-        "host": to.host.encode(),
-        "port": str(to.port).encode(),
+        "host": address.host.encode(),
+        "port": str(address.port).encode(),
         "database": ctx.schema_name.encode(),
         "username": user,
         "password": password,
@@ -87,7 +91,7 @@ def _secret_data(ctx: DatabaseContext, to: Address, credential: dict[str, bytes]
     if ca is not None:
         values[delivery.CA] = ca
     if delivery.wants_url(ctx.spec):
-        values[delivery.URL_KEY] = delivery.url(ctx.order, to, user, password, tls=ca is not None).encode()
+        values[delivery.URL_KEY] = delivery.url(ctx.order, address, user, password, tls=ca is not None).encode()
     return values
 
 
@@ -96,8 +100,8 @@ async def _read_server(ctx: DatabaseContext) -> Child | None:
     if not delivery.uses_service(ctx.order):
         return None
     server = manifests.mariadb(ctx.order)
-    keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
-    raw = await ctx.read_once(keystone, *ObjectKey.of(server))
+    keystone_cluster = await ctx.clusters.get(ctx.plane.keystone_cluster)
+    raw = await ctx.read_once(keystone_cluster, *ObjectKey.of(server))
     if raw is None:
         raise ClusterError(f"reading {mention(server)}", 404, "NotFound", "so its address is unknown")
     return parse_child(MARIADB, raw)
@@ -110,8 +114,8 @@ async def _read_ca(ctx: DatabaseContext) -> bytes | None:
         return None
     if not name:
         return b""
-    keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
-    secret = await keystone.get(SECRET, ctx.plane.keystone_namespace, name)
+    keystone_cluster = await ctx.clusters.get(ctx.plane.keystone_cluster)
+    secret = await keystone_cluster.get(SECRET, ctx.plane.keystone_namespace, name)
     return decode_secret_data(secret).get(delivery.CA, b"")
 
 

@@ -33,7 +33,7 @@ from activities.kinds.mariadbdatabase.delivery import deliver_database
 from activities.kinds.mariadbdatabase.revocation import (
     RevocationResult,
     close_and_revoke,
-    confirm_end,
+    confirm_revoked,
     confirm_servers,
     own_users,
 )
@@ -67,31 +67,31 @@ class _OpenBaoInputs:
     user    the name of the SQL user that External Secrets has fetched last; empty before the first fetch
     """
 
-    bao: OpenBaoAddress
+    address: OpenBaoAddress
     client: dict[str, bytes] = field(repr=False)
     user: bytes
 
 
 @implements(kind.PROVISION)
-async def provision_database(shared: StepContext) -> Decision:
+async def provision_database(step_context: StepContext) -> Decision:
     """Creates schema, OpenBao role and credential, up to the Secret that External Secrets writes."""
-    ctx = DatabaseContext.of(shared)
+    ctx = DatabaseContext.from_context(step_context)
     if not ctx.read_only and ctx.status.secret_name:
         await _deliver_refreshed_credential(ctx)
         # Discard the cached reads, which may be outdated if the delivery has waited for External Secrets.
         ctx.forget_reads()
     try:
-        keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
+        keystone_cluster = await ctx.clusters.get(ctx.plane.keystone_cluster)
     except (UnregisteredCluster, BadKubeconfig) as error:
         return cluster_unavailable(reasons.DATABASE_READY, ctx.plane, error)
-    async with ctx.projection_over({MARIADB: keystone, DATABASE: keystone}) as projection:
-        await _read_server(ctx, projection, keystone)
-        if removal.protect_schema_from_drop(ctx.marks, projection.seen).writes:
-            await projection.drive(lambda seen: removal.protect_schema_from_drop(ctx.marks, seen))
-        decision = provision.check_server_and_name(ctx.order, projection.seen)
+    async with ctx.projection_over({MARIADB: keystone_cluster, DATABASE: keystone_cluster}) as projection:
+        await _read_server(ctx, projection, keystone_cluster)
+        if removal.protect_schema_from_drop(ctx.marks, projection.observed).writes:
+            await projection.drive(lambda observed: removal.protect_schema_from_drop(ctx.marks, observed))
+        decision = provision.check_server_and_name(ctx.order, projection.observed)
         if decision is None:
             decision = await _provision(ctx, projection)
-    _log_collision(ctx, decision, projection.seen)
+    _log_collision(ctx, decision, projection.observed)
     return decision
 
 
@@ -103,13 +103,15 @@ async def _deliver_refreshed_credential(ctx: DatabaseContext) -> None:
 
 async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
     inputs = await _read_plane_namespace(ctx, projection)
-    ctx = replace(ctx, bao=inputs.bao, is_childless=provision.is_childless(ctx.order, projection.seen))
+    ctx = replace(
+        ctx, openbao_address=inputs.address, is_childless=provision.is_childless(ctx.order, projection.observed)
+    )
     order = ctx.order
-    prerequisites = await projection.drive(lambda seen: provision.decide_prerequisites(order, seen))
+    prerequisites = await projection.drive(lambda observed: provision.decide_prerequisites(order, observed))
     if not prerequisites.verdict.status:
         return prerequisites
 
-    must_revoke = credential.must_revoke(order, projection.seen) and not ctx.inputs.order.paused
+    must_revoke = credential.must_revoke(order, projection.observed) and not ctx.inputs.order.paused
     if must_revoke and (ctx.read_only or is_reported_true(ctx.inputs.order.status, reasons.DATABASE_READY)):
         # Return before revoking anything, so that the status announces the revocation before the password stops
         # working. The status is written only after the step.
@@ -124,11 +126,11 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
 
     if must_revoke:
         ctx = await ctx.resuming(f"revocation up to {order.revokes}")
-    elif not ctx.read_only and order.new and (await ReplicatedServers.read(ctx)).are_several:
+    elif not ctx.read_only and order.new and (await ReplicatedServers.read(ctx)).has_replicas:
         ctx = await ctx.resuming("creation")
     async with _session(ctx, inputs.client) as session:
         stored_role = await session.read_role(order.role_name)
-        if refusal := await _claim_schema(ctx, projection.seen, session, has_role=stored_role is not None):
+        if refusal := await _claim_schema(ctx, projection.observed, session, has_role=stored_role is not None):
             await ctx.discard_journal()
             return refusal
         if unwritten := await _write_role(ctx, session, stored_role):
@@ -136,7 +138,7 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
         if must_revoke:
             report = ServerReport(connections_left=await ctx.once("revoke all", partial(_revoke_all, ctx, session)))
         else:
-            report = await checks.check_user_and_schema(ctx, projection.seen, session, inputs.user)
+            report = await checks.check_user_and_schema(ctx, projection.observed, session, inputs.user)
     decision = await _fetch_credential(ctx, projection, replace(report, lost_at=await checks.schema_lost_at(ctx)))
     await ctx.discard_journal()
     return decision
@@ -145,19 +147,19 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
 async def _fetch_credential(ctx: DatabaseContext, projection: Projection, report: ServerReport) -> Decision:
     """Creates the Database and the children that fetch the credential, and passes on a request for a new one."""
     order = ctx.order
-    is_requested = bool(credential.new_requests(order, projection.seen))
+    is_requested = bool(credential.new_requests(order, projection.observed))
     if is_requested and not ctx.read_only:
         await asyncio.sleep(_TIME_RESOLUTION)
     if report.dropped_user or is_requested:
         projection.follow_secret(ctx.plane.namespace, manifests.credentials_name(order.ref))
     with with_status(roleName=order.role_name):
-        return await projection.drive(lambda seen: credential.decide_credential(order, seen, report))
+        return await projection.drive(lambda observed: credential.decide_credential(order, observed, report))
 
 
 # -- reads -------------------------------------------------------------------------------------------------------------
 
 
-async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: ClusterReader) -> None:
+async def _read_server(ctx: DatabaseContext, projection: Projection, keystone_cluster: ClusterReader) -> None:
     """Reads the MariaDB and the order's Database.
 
     If that Database is yet to be created, it also reads the schema's claim, and all other Databases that name it.
@@ -166,26 +168,26 @@ async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: C
     name = manifests.database(ctx.order)["metadata"]["name"]
     # List the Database by name, because the worker lacks the `get` permission for Databases.
     own, server = await asyncio.gather(
-        keystone.list(DATABASE, namespace, name=name),
-        ctx.read_once(keystone, *ObjectKey.of(manifests.mariadb(ctx.order))),
+        keystone_cluster.list(DATABASE, namespace, name=name),
+        ctx.read_once(keystone_cluster, *ObjectKey.of(manifests.mariadb(ctx.order))),
     )
-    projection.take(MARIADB, server)
+    projection.record(MARIADB, server)
     for raw in own["items"]:
-        projection.take(DATABASE, raw)
+        projection.record(DATABASE, raw)
     if own["items"] or ctx.read_only:
         return
 
     # Only Databases created by this operator have the schema label, so also list the unlabeled ones
     # and compare their schema names.
     labelled, unlabelled, _ = await asyncio.gather(
-        keystone.list(DATABASE, namespace, labels=manifests.schema_label(ctx.schema_name)),
-        keystone.list(DATABASE, namespace, labels={f"!{SCHEMA_HASH}": None}),
+        keystone_cluster.list(DATABASE, namespace, labels=manifests.schema_label(ctx.schema_name)),
+        keystone_cluster.list(DATABASE, namespace, labels={f"!{SCHEMA_HASH}": None}),
         # An order for another's retained schema must not write, or it would take the child prefix of that owner.
         projection.read_claim(ctx.plane.namespace, manifests.claim(ctx.order)),
     )
     for raw in (*labelled["items"], *unlabelled["items"]):
         if manifests.schema_of(raw.get("spec") or {}, raw["metadata"]["name"]) == ctx.schema_name:
-            projection.take(DATABASE, raw)
+            projection.record(DATABASE, raw)
 
 
 async def _read_plane_namespace(ctx: DatabaseContext, projection: Projection) -> _OpenBaoInputs:
@@ -193,25 +195,25 @@ async def _read_plane_namespace(ctx: DatabaseContext, projection: Projection) ->
     order = ctx.order
     namespace = ctx.plane.namespace
     name = manifests.credentials_name(order.ref)
-    client_secret, fetched_secret, external_secret, bao, _ = await asyncio.gather(
+    client_secret, fetched_secret, external_secret, openbao_address, _ = await asyncio.gather(
         ctx.management.get(SECRET, namespace, CLIENT),
         ctx.read_once(ctx.management, SECRET, namespace, name),
         ctx.read_once(ctx.management, EXTERNAL_SECRET, namespace, name),
         openbao_address_or_default(ctx.management, ctx.plane.store_ref, namespace),
         projection.get(database_engine.certificate(namespace), manifests.generator(order)),
     )
-    projection.take(SECRET, client_secret)
-    projection.take(SECRET, fetched_secret)
-    projection.take(EXTERNAL_SECRET, external_secret)
+    projection.record(SECRET, client_secret)
+    projection.record(SECRET, fetched_secret)
+    projection.record(EXTERNAL_SECRET, external_secret)
 
     client = decode_secret_data(client_secret)
-    if not credential.has_fetched(order, projection.seen):
+    if not credential.has_fetched(order, projection.observed):
         await projection.get(manifests.service_account(namespace))
     if not is_issued(client):
         projection.follow_secret(namespace, CLIENT)
-    if not credential.has_login(order, projection.seen):
+    if not credential.has_login(order, projection.observed):
         projection.follow_secret(namespace, name)
-    return _OpenBaoInputs(bao, client, decode_secret_data(fetched_secret).get("username", b""))
+    return _OpenBaoInputs(openbao_address, client, decode_secret_data(fetched_secret).get("username", b""))
 
 
 # -- OpenBao -----------------------------------------------------------------------------------------------------------
@@ -225,20 +227,20 @@ async def _session(ctx: DatabaseContext, client: dict[str, bytes]) -> AsyncItera
     async with (
         explain_missing_store(ctx),
         reissuing_untrusted_certificate(ctx),
-        open_session(ctx, ctx.bao, client) as session,
+        open_session(ctx, ctx.openbao_address, client) as session,
     ):
         yield session
 
 
 async def _claim_schema(
-    ctx: DatabaseContext, seen: Observed, session: SessionReader, *, has_role: bool
+    ctx: DatabaseContext, observed: Observed, session: SessionReader, *, has_role: bool
 ) -> Decision | None:
     """Creates the schema with the order's key as its comment. Returns a refusal if a foreign schema has the name.
 
     This comes before the Database is created, because mariadb-operator would adopt any schema.
     """
     order = ctx.order
-    has_database = seen.of(manifests.database(order)) is not None
+    has_database = observed.get(manifests.database(order)) is not None
     # An order with an OpenBao role and a Database has already claimed its schema. If the role is missing from the
     # status or from OpenBao, as after a restore, check the claim again, because another order may own the schema by
     # now.
@@ -302,7 +304,7 @@ async def _write_role(ctx: DatabaseContext, session: SessionReader, stored: Role
     A read-only check cannot write, and returns a decision that has the order reconciled instead.
     """
     order = ctx.order
-    if stored is not None and users.same_role(stored, order.role):
+    if stored is not None and users.is_same_role(stored, order.role):
         return None
     if ctx.read_only:
         return _report_unwritten_role(ctx)
@@ -312,7 +314,7 @@ async def _write_role(ctx: DatabaseContext, session: SessionReader, stored: Role
     with with_status(roleName=order.role_name):
         await ctx.writer.write_role(session, order.role_name, order.role)
         written = await session.read_role(order.role_name)
-        if written is None or not users.same_role(written, order.role):
+        if written is None or not users.is_same_role(written, order.role):
             text = f"OpenBao database role {order.role_name} differs from what was just written"
             raise OpenBaoError(f"{text}: stop whatever is modifying it in OpenBao", transient=False)
     _log.info("role written", extra={**ctx.log, "role": order.role_name, "repaired": stored is not None})
@@ -331,24 +333,24 @@ async def _revoke_all(ctx: DatabaseContext, session: SessionReader) -> str:
     Call it before the next credential is fetched, because it would revoke that one too. Returns a remark if
     connections may stay.
     """
-    own = await own_users(ctx, ctx.schema_name, ctx.plane.keystone_namespace)
+    db_users = await own_users(ctx, ctx.schema_name, ctx.plane.keystone_namespace)
     servers = await ReplicatedServers.read(ctx)
-    await close_and_revoke(ctx, session, own, servers)
-    end = await confirm_end(ctx, session, own)
+    await close_and_revoke(ctx, session, db_users, servers)
+    end = await confirm_revoked(ctx, session, db_users)
     if end is RevocationResult.LOGINS_LEFT:
         # Discard the recorded results, so that the next attempt checks the database users again.
         await ctx.discard_journal()
-        remedy = users.describe_lock(own.schema, own.delivered)
+        remedy = users.describe_lock(db_users.schema, db_users.delivered_user)
         text = f"a database user still has access, because OpenBao has no lease for it. {remedy}"
         raise OpenBaoError(text, transient=False)
-    remark = await confirm_servers(session, own, servers, end)
+    remark = await confirm_servers(session, db_users, servers, end)
     _log.info("all credentials revoked", extra={**ctx.log, "role": ctx.role_name})
     return remark
 
 
-def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Observed) -> None:
+def _log_collision(ctx: DatabaseContext, decision: Decision, observed: Observed) -> None:
     """Logs the schema's owner for the platform team. The condition must not name it, because it is another tenant."""
     if not ctx.read_only and decision.verdict.reason == reasons.COLLISION:
-        owner = provision.other_schema_owner(ctx.order, seen) or "the server"
+        owner = provision.other_schema_owner(ctx.order, observed) or "the server"
         details = {**ctx.log, "takenBy": owner, "schema": ctx.order.schema_name}
         _log.info("the database an order names is taken on the shared MariaDB", extra=details)

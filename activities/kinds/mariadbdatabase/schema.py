@@ -32,7 +32,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, kw_only=True)
 class SchemaRemoval:
-    """The location of a deleted order's schema, and whether to drop it (`fate`).
+    """The location of a deleted order's schema, and whether to drop it (`disposition`).
 
     cluster, namespace, mariadb  locate the MariaDB that has it
     claim_name                   the name of the Lease that claims it
@@ -47,22 +47,22 @@ class SchemaRemoval:
     claim_name: str
     key: str
     had_database: bool
-    fate: SchemaDisposition
+    disposition: SchemaDisposition
     servers: ReplicatedServers
     is_unclaimed: bool = False
 
 
-async def find_schema(ctx: DatabaseContext, cluster: ClusterReader, seen: Observed) -> SchemaRemoval | None:
+async def find_schema(ctx: DatabaseContext, cluster: ClusterReader, observed: Observed) -> SchemaRemoval | None:
     """Locates the order's schema, and decides whether to drop it. None if ControlPlane and Database are both gone."""
     order = ctx.inputs.order
     if ctx.inputs.plane is not None:
         namespace = ctx.plane.keystone_namespace
         mariadb = ctx.order.mariadb
         claim_name = manifests.claim(ctx.order)
-        had_database = bool(ctx.status.database_name or seen.of(manifests.database(ctx.order)))
+        had_database = bool(ctx.status.database_name or observed.get(manifests.database(ctx.order)))
     else:
         # Without the ControlPlane, only the Database still names the MariaDB.
-        databases = removal.own_databases(ctx.marks, seen)
+        databases = removal.own_databases(ctx.marks, observed)
         if databases:
             mariadb = (databases[0].spec.get("mariaDbRef") or {}).get("name", "")
         elif not (mariadb := recorded_mariadb_name(ctx)):
@@ -79,39 +79,41 @@ async def find_schema(ctx: DatabaseContext, cluster: ClusterReader, seen: Observ
         claim_name=claim_name,
         key=claim.key if claim else "",
         had_database=had_database,
-        fate=removal.decide_schema_disposition(ctx.inputs.ref, order, claim),
+        disposition=removal.decide_schema_disposition(ctx.inputs.ref, order, claim),
         servers=await ReplicatedServers.read(ctx),
-        is_unclaimed=claim is None and bool(removal.own_databases(ctx.marks, seen)),
+        is_unclaimed=claim is None and bool(removal.own_databases(ctx.marks, observed)),
     )
 
 
-async def drop_schema(ctx: DatabaseContext, bao: OpenBaoAddress | None, leaving: SchemaRemoval) -> SchemaDisposition:
+async def drop_schema(
+    ctx: DatabaseContext, openbao_address: OpenBaoAddress | None, removal: SchemaRemoval
+) -> SchemaDisposition:
     """Drops the schema if the server confirms that it is the order's own. Returns `KEPT` or `RELEASED`.
 
-    bao  None if the order's users could not be revoked
+    openbao_address  None if the order's users could not be revoked
     """
-    server = await leaving.cluster.get(MARIADB, leaving.namespace, leaving.mariadb)
+    server = await removal.cluster.get(MARIADB, removal.namespace, removal.mariadb)
     if server is None or server["metadata"].get("deletionTimestamp"):
         # The MariaDB is gone or being deleted, and the schema is deleted with it.
         return SchemaDisposition.RELEASED
-    if bao is None:
+    if openbao_address is None:
         _log.warning("schema not dropped because its owner cannot be checked without OpenBao", extra=_log_fields(ctx))
         return SchemaDisposition.KEPT
     client = await read_client_certificate(ctx)
-    async with open_session(ctx, bao, client) as session:
-        return await _drop(ctx, session, leaving)
+    async with open_session(ctx, openbao_address, client) as session:
+        return await _drop(ctx, session, removal)
 
 
-async def _drop(ctx: DatabaseContext, session: SessionReader, leaving: SchemaRemoval) -> SchemaDisposition:
+async def _drop(ctx: DatabaseContext, session: SessionReader, removal: SchemaRemoval) -> SchemaDisposition:
     name = ctx.schema_name
     role_name = manifests.claiming_role_name(ctx.inputs.ref, ctx.inputs.order.plane_namespace)
-    with_data = leaving.fate is SchemaDisposition.DROP
+    with_data = removal.disposition is SchemaDisposition.DROP
 
     async def run(operation: str, role: Role) -> bool:
         return await ctx.once(operation, partial(ctx.writer.run, session, role_name, role))
 
     try:
-        dropped = await run("drop", schema.drop_script(name, leaving.key, leaving.namespace, with_data=with_data))
+        dropped = await run("drop", schema.drop_script(name, removal.key, removal.namespace, with_data=with_data))
     except OpenBaoError as error:
         if not error.closed or ctx.status.role_name:
             raise
@@ -122,59 +124,61 @@ async def _drop(ctx: DatabaseContext, session: SessionReader, leaving: SchemaRem
 
     # The drop fails in the same way if the schema has another owner and if it has tables, so check the owner.
     if not dropped and not with_data:
-        is_ours = await run("check the owner", schema.check_not_foreign_script(name, leaving.key, leaving.namespace))
+        is_ours = await run("check the owner", schema.check_not_foreign_script(name, removal.key, removal.namespace))
         if is_ours:
             # The schema is this order's and has tables, so its name stays claimed.
             return SchemaDisposition.KEPT
-    if not dropped and with_data and leaving.had_database:
+    if not dropped and with_data and removal.had_database:
         # After a manual drop, mariadb-operator creates the schema again, without the order's key as its comment.
-        dropped = await run("drop if empty", schema.drop_recreated_script(name, leaving.namespace))
-    if dropped and leaving.had_database:
-        await clean_up_dropped_schema(ctx, session, leaving)
+        dropped = await run("drop if empty", schema.drop_recreated_script(name, removal.namespace))
+    if dropped and removal.had_database:
+        await clean_up_dropped_schema(ctx, session, removal)
     if dropped:
         _log.info("schema dropped", extra=_log_fields(ctx))
-    elif leaving.had_database:
+    elif removal.had_database:
         _log.warning("schema not dropped because its ownership comment is missing", extra=_log_fields(ctx))
     else:
         _log.info("schema not dropped because it is not owned by this order", extra=_log_fields(ctx))
     return SchemaDisposition.RELEASED
 
 
-async def clean_up_dropped_schema(ctx: DatabaseContext, session: SessionReader, leaving: SchemaRemoval) -> None:
+async def clean_up_dropped_schema(ctx: DatabaseContext, session: SessionReader, removal: SchemaRemoval) -> None:
     """Drops the locked users of a schema that is gone, and stops an event that has started just before the drop.
 
     A rejected statement does not block the deletion, because the same cleanup runs before the next schema of this name
     is created.
     """
-    await leaving.servers.close_leftovers(session, ctx.schema_name, leaving.namespace)
+    await removal.servers.close_leftovers(session, ctx.schema_name, removal.namespace)
     try:
-        cleanup = schema.cleanup_script(ctx.schema_name, leaving.namespace)
+        cleanup = schema.cleanup_script(ctx.schema_name, removal.namespace)
         await ctx.once("free the name", partial(ctx.writer.run, session, ctx.checking_role_name, cleanup))
     except OpenBaoError as error:
         if not is_sql_forbidden(error):
             raise
 
 
-async def claim_schema_of_database(ctx: DatabaseContext, leaving: SchemaRemoval) -> None:
+async def claim_schema_of_database(ctx: DatabaseContext, removal: SchemaRemoval) -> None:
     """Claims the schema of an order that was taken over from CobaltCore, while its Database still proves ownership.
 
     Such a schema has no key, so its claim has none either.
     """
-    if not leaving.is_unclaimed:
+    if not removal.is_unclaimed:
         return
     namespace = ctx.inputs.order.plane_namespace
-    await claims.claim(ctx.writer, namespace, leaving.claim_name, ctx.inputs.ref.workflow_id, ctx.marks.labels)
+    await claims.claim(ctx.writer, namespace, removal.claim_name, ctx.inputs.ref.workflow_id, ctx.marks.labels)
 
 
-async def release_or_retain_claims(ctx: DatabaseContext, claim_name: str, fate: SchemaDisposition) -> None:
-    """Deletes the order's claims. If `fate` is `KEPT`, the schema's claim stays, so a re-created order gets it back.
+async def release_or_retain_claims(ctx: DatabaseContext, claim_name: str, disposition: SchemaDisposition) -> None:
+    """Deletes the order's claims.
+
+    If `disposition` is `KEPT`, the schema's claim stays, so a re-created order gets it back.
 
     Claims are deleted by the order's labels, so those labels are first removed from the claim that stays.
     """
     namespace = ctx.inputs.order.plane_namespace
     order_id = ctx.inputs.ref.workflow_id
     labels = ctx.marks.labels
-    if fate is SchemaDisposition.KEPT:
+    if disposition is SchemaDisposition.KEPT:
         # Give a missing claim a key, because without one the next order of this name would accept any schema.
         keyed = {**labels, manifests.SCHEMA_KEY: ctx.inputs.order.uid}
         if await claims.claim(ctx.writer, namespace, claim_name, order_id, keyed) == order_id:

@@ -10,7 +10,7 @@ from activities.clients import rabbitmq
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import ClusterReader, Object
 from activities.clients.kube.other_planes import list_in_plane_namespaces
-from activities.delivery.backup import read_value, text_of
+from activities.delivery.backup import decode_value, read_value
 from activities.kinds.rabbitmqvhost.certificate import Certificate, certificate_in
 from activities.step.context import StepContext
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
@@ -48,7 +48,7 @@ class Broker:
     missing_secret  a sentence if the Secret with the broker's CA is missing, as during a renewal; otherwise empty
     """
 
-    bus: BrokerCluster
+    cluster: BrokerCluster
     certificate: Certificate
     admin: tuple[str, str] = field(repr=False)
     missing_secret: str = ""
@@ -56,84 +56,94 @@ class Broker:
     def api(self) -> AbstractAsyncContextManager[rabbitmq.ManagementClient]:
         """Opens a session of the administrator with the management API."""
         # The broker's own certificate is trusted too, because its CA may be unknown.
-        trusted = f"{self.certificate.authority}\n{self.certificate.chain}".strip()
-        has_own_url = self.bus.cluster.metadata.annotations.get(MANAGEMENT_URL)
-        trust = rabbitmq.TlsVerification(trusted, "" if has_own_url else self.bus.server_name)
-        return rabbitmq.management(self.bus.management_url, *self.admin, trust)
+        trusted = f"{self.certificate.ca_pem}\n{self.certificate.chain}".strip()
+        has_own_url = self.cluster.cluster.metadata.annotations.get(MANAGEMENT_URL)
+        trust = rabbitmq.TlsVerification(trusted, "" if has_own_url else self.cluster.server_name)
+        return rabbitmq.management(self.cluster.management_url, *self.admin, trust)
 
-    def unsupported(self, *, tls: bool) -> str:
+    def describe_unsupported(self, *, tls: bool) -> str:
         """Returns a message if connecting needs a client certificate, which orders do not deliver. Otherwise empty.
 
         `tls` is True if the connection uses TLS.
         """
-        if tls and self.bus.demands_client_certificate:
+        if tls and self.cluster.demands_client_certificate:
             return self._describe_certificate_requirement()
         return ""
 
-    async def ask(
-        self, ctx: StepContext, topology: Topology, seen: Observed, wanted: Callable[[BrokerReport], int] | None = None
+    async def fetch_report(
+        self,
+        ctx: StepContext,
+        topology: Topology,
+        observed: Observed,
+        desired_generation: Callable[[BrokerReport], int] | None = None,
     ) -> BrokerReport:
         """Asks the management API about the vhost and its users. A failure is returned in `BrokerReport.error`.
 
-        wanted  returns the generation that is to be made. Its user name is looked up too, because it may be taken
+        desired_generation  returns the generation that is to be made. Its user name is looked up too, because it may be
+                            taken
         """
         try:
             async with self.api() as api:
-                answers = await _vhost_and_users(ctx.management, api, topology, seen)
-                if wanted is None:
-                    return answers
-                return await _with_foreign_users(api, topology, seen, answers, wanted)
+                report = await _vhost_and_users(ctx.management, api, topology, observed)
+                if desired_generation is None:
+                    return report
+                return await _with_foreign_users(api, topology, observed, report, desired_generation)
         except rabbitmq.CertificateNotVerified as error:
-            return BrokerReport(error=self._describe_unverified_certificate(f"the management API of {self.bus}", error))
+            return BrokerReport(
+                error=self._describe_unverified_certificate(f"the management API of {self.cluster}", error)
+            )
         except rabbitmq.ClientCertificateRequired:
             return BrokerReport(
-                error=f"The management API of {self.bus} requires a client certificate, which is not supported. Set"
+                error=f"The management API of {self.cluster} requires a client certificate, which is not supported. Set"
                 " management.ssl.fail_if_no_peer_cert = false in its additionalConfig, or set a different address"
                 f" in the annotation {MANAGEMENT_URL}."
             )
         except rabbitmq.BrokerUnreachable as error:
-            return BrokerReport(error=f"Cannot query the management API of {self.bus}: {error}.")
+            return BrokerReport(error=f"Cannot query the management API of {self.cluster}: {error}.")
 
-    async def logins(
-        self, ctx: StepContext, topology: Topology, numbers: Collection[int], *, tls: bool
+    async def test_logins(
+        self, ctx: StepContext, topology: Topology, generations: Collection[int], *, tls: bool
     ) -> dict[int, LoginResult]:
-        """Tests the credentials of the generations in `numbers` by connecting through the broker's Service.
+        """Tests the credentials of the generations in `generations` by connecting through the broker's Service.
 
         `tls` is True if the delivered address uses TLS.
         """
-        results = await run_concurrently(*(self._test_credential(ctx, topology, number, tls=tls) for number in numbers))
-        return {number: login for number, login in zip(numbers, results, strict=True) if login is not None}
+        results = await run_concurrently(
+            *(self._test_credential(ctx, topology, generation, tls=tls) for generation in generations)
+        )
+        return {generation: login for generation, login in zip(generations, results, strict=True) if login is not None}
 
     async def _test_credential(
-        self, ctx: StepContext, topology: Topology, number: int, *, tls: bool
+        self, ctx: StepContext, topology: Topology, generation: int, *, tls: bool
     ) -> LoginResult | None:
-        password = await read_value(ctx, topology.children, f"{PASSWORD}{number}", "password")
+        password = await read_value(ctx, topology.children, f"{PASSWORD}{generation}", "password")
         if not password:
             return None
-        if cause := self.unsupported(tls=tls):
+        if cause := self.describe_unsupported(tls=tls):
             return LoginResult(LoginState.UNSUPPORTED, cause)
-        to = self.bus.plain_address
+        address = self.cluster.plain_address
         trust = None
         # If clients use TLS but the broker has none, a proxy terminates TLS, so the test uses the plain port.
-        if tls and self.bus.has_tls:
+        if tls and self.cluster.has_tls:
             # Only the broker's own name is verified here. The delivery step checks that the
             # certificate covers the delivered host.
-            to = self.bus.tls_address
-            trust = rabbitmq.TlsVerification(self.certificate.authority, self.bus.server_name)
+            address = self.cluster.tls_address
+            trust = rabbitmq.TlsVerification(self.certificate.ca_pem, self.cluster.server_name)
         try:
-            await rabbitmq.log_in(to, topology.vhost_name, topology.user_name(number), password, trust)
+            await rabbitmq.log_in(address, topology.vhost_name, topology.user_name(generation), password, trust)
         except rabbitmq.CertificateNotVerified as error:
-            return LoginResult(LoginState.UNKNOWN, self._describe_unverified_certificate(str(self.bus), error))
+            return LoginResult(LoginState.UNKNOWN, self._describe_unverified_certificate(str(self.cluster), error))
         except rabbitmq.ClientCertificateRequired:
             return LoginResult(LoginState.UNSUPPORTED, self._describe_certificate_requirement())
         except rabbitmq.PasswordLoginUnsupported:
             return LoginResult(
                 LoginState.UNSUPPORTED,
-                f"{self.bus} does not accept password authentication. {_ONLY_PASSWORD} Add PLAIN to auth_mechanisms.",
+                f"{self.cluster} does not accept password authentication. {_ONLY_PASSWORD} Add PLAIN to"
+                " auth_mechanisms.",
             )
         except rabbitmq.BrokerUnreachable as error:
             return LoginResult(
-                LoginState.UNKNOWN, f"{self.bus} did not respond to an authentication attempt at {to}: {error}"
+                LoginState.UNKNOWN, f"{self.cluster} did not respond to an authentication attempt at {address}: {error}"
             )
         except rabbitmq.BrokerLoginRejected as error:
             return LoginResult(_classify_rejection(error), str(error))
@@ -141,15 +151,15 @@ class Broker:
 
     def _describe_certificate_requirement(self) -> str:
         remedy = "Set ssl_options.fail_if_no_peer_cert = false in its additionalConfig"
-        if not self.bus.tls_only:
+        if not self.cluster.tls_only:
             remedy += ", or publish the non-TLS port"
-        return f"{self.bus} requires a client certificate. {_ONLY_PASSWORD} {remedy}."
+        return f"{self.cluster} requires a client certificate. {_ONLY_PASSWORD} {remedy}."
 
     def _describe_unverified_certificate(self, server: str, error: rabbitmq.CertificateNotVerified) -> str:
         if self.missing_secret:
             remedy = self.missing_secret
-        elif self.bus.certificate_secret:
-            secret = f"Secret {self.bus.cluster.metadata.namespace}/{self.bus.certificate_secret}"
+        elif self.cluster.certificate_secret:
+            secret = f"Secret {self.cluster.cluster.metadata.namespace}/{self.cluster.certificate_secret}"
             remedy = (
                 f"{CA} of {secret} must contain the issuing CA. After a renewal, the broker needs a moment to load the"
                 " new certificate."
@@ -175,7 +185,7 @@ def _classify_rejection(refusal: rabbitmq.BrokerLoginRejected) -> LoginState:
 
 
 async def _vhost_and_users(
-    management: ClusterReader, api: rabbitmq.ManagementClient, topology: Topology, seen: Observed
+    management: ClusterReader, api: rabbitmq.ManagementClient, topology: Topology, observed: Observed
 ) -> BrokerReport:
     vhost, permissions = await run_concurrently(
         api.get("vhosts", topology.vhost_name, columns="tags,metadata,protected_from_deletion"),
@@ -184,47 +194,49 @@ async def _vhost_and_users(
     if vhost is None:
         return BrokerReport()
     tags = frozenset(vhost.get("tags") or ())
-    foreign = await _is_another_orders_vhost(management, topology, tags, seen)
+    foreign = await _is_another_orders_vhost(management, topology, tags, observed)
 
     by_generation = {topology.generation_of(permission["user"]): permission for permission in permissions or ()}
     # Ignore users whose names do not belong to this order. `generation_of` returns 0 for them.
     by_generation.pop(0, None)
-    with_child = topology.children.generations(BROKER_USER, USER, seen)
+    with_child = topology.children.generations(BROKER_USER, USER, observed)
     permitted: set[int] = set()
     others: set[int] = set()
     connected: set[int] = set()
-    for number in by_generation:
-        user = topology.user_name(number)
+    for generation in by_generation:
+        user = topology.user_name(generation)
         # A broker user without a User object is either a leftover of this order or someone else's user of the same
         # name. Only the latter has permissions in other vhosts, or in a vhost of another order.
-        if number not in with_child and (foreign or await _uses_other_vhosts(api, user, topology.vhost_name)):
-            others.add(number)
+        if generation not in with_child and (foreign or await _uses_other_vhosts(api, user, topology.vhost_name)):
+            others.add(generation)
             continue
-        permitted.add(number)
+        permitted.add(generation)
         # Query connections only for replaced users, because they only determine when such a user can be deleted.
-        is_replaced = number in with_child and number < max(with_child)
+        is_replaced = generation in with_child and generation < max(with_child)
         if is_replaced and await api.get("connections", "username", user, columns="name"):
-            connected.add(number)
+            connected.add(generation)
 
     protected = vhost.get("protected_from_deletion") or (vhost.get("metadata") or {}).get("protected_from_deletion")
     return BrokerReport(
         tags=tags,
-        foreign=foreign,
-        protected=bool(protected),
-        permitted=frozenset(permitted),
-        narrowed=frozenset(number for number in permitted if not RIGHTS.items() <= by_generation[number].items()),
-        others=frozenset(others),
-        connected=frozenset(connected),
+        is_foreign=foreign,
+        is_protected=bool(protected),
+        permitted_users=frozenset(permitted),
+        narrowed_users=frozenset(
+            generation for generation in permitted if not RIGHTS.items() <= by_generation[generation].items()
+        ),
+        foreign_users=frozenset(others),
+        connected_users=frozenset(connected),
     )
 
 
 async def _is_another_orders_vhost(
-    management: ClusterReader, topology: Topology, tags: frozenset[str], seen: Observed
+    management: ClusterReader, topology: Topology, tags: frozenset[str], observed: Observed
 ) -> bool:
     """True if the owner tag names another order. Without that tag, the Vhost objects of this name decide."""
     if owners := owner_tags(tags):
         return owners != {topology.owner_tag}
-    if topology.children.own(BROKER_VHOST, "vhost", seen) is not None:
+    if topology.children.find_owned(BROKER_VHOST, "vhost", observed) is not None:
         return False
     # Search the namespaces of all ControlPlanes, because several of them can use one broker.
     key = ObjectKey.of(topology.vhost())
@@ -244,22 +256,22 @@ async def _uses_other_vhosts(api: rabbitmq.ManagementClient, user: str, vhost: s
 async def _with_foreign_users(
     api: rabbitmq.ManagementClient,
     topology: Topology,
-    seen: Observed,
-    answers: BrokerReport,
-    wanted: Callable[[BrokerReport], int],
+    observed: Observed,
+    report: BrokerReport,
+    desired_generation: Callable[[BrokerReport], int],
 ) -> BrokerReport:
     """Looks up the user name of the wanted generation, and those after it, until one is free or has a child."""
-    checked = set(topology.children.generations(BROKER_USER, USER, seen))
-    while (number := wanted(answers)) not in checked:
-        if len(checked) > _MOST_SKIPPED + len(seen.children):
+    checked = set(topology.children.generations(BROKER_USER, USER, observed))
+    while (generation := desired_generation(report)) not in checked:
+        if len(checked) > _MOST_SKIPPED + len(observed.children):
             raise rabbitmq.BrokerUnreachable(
-                f"too many user names, such as {topology.user_name(number)!r}, are taken by users not owned by this"
+                f"too many user names, such as {topology.user_name(generation)!r}, are taken by users not owned by this"
                 " order"
             )
-        checked.add(number)
-        if await api.get("users", topology.user_name(number), columns="name") is not None:
-            answers = replace(answers, others=answers.others | {number})
-    return answers
+        checked.add(generation)
+        if await api.get("users", topology.user_name(generation), columns="name") is not None:
+            report = replace(report, foreign_users=report.foreign_users | {generation})
+    return report
 
 
 async def find(management: ClusterReader, namespace: str, name: str) -> Broker:
@@ -286,25 +298,25 @@ async def find(management: ClusterReader, namespace: str, name: str) -> Broker:
     secret_names = {admin_name, own_name, clients_name} - {""}
     secrets = {secret_name: await management.get(SECRET, namespace, secret_name) for secret_name in secret_names}
     admin = secrets[admin_name]
-    login = (text_of(admin, "username"), text_of(admin, "password"))
+    login = (decode_value(admin, "username"), decode_value(admin, "password"))
     if not all(login):
         raise BrokerLookupError(
             f"Secret {namespace}/{admin_name} of {named} is missing, or lacks username or password."
         )
 
     certificate = certificate_in(secrets.get(own_name), secrets.get(clients_name))
-    bus = BrokerCluster(
-        live, cluster.broker_address(live, text_of(admin, "host"), text_of(admin, "port")), certificate.names
+    broker = BrokerCluster(
+        live, cluster.broker_address(live, decode_value(admin, "host"), decode_value(admin, "port")), certificate.names
     )
     # A missing TLS Secret does not raise, because connections without TLS still work. `missing_secret` reports it.
     needed = [own_name]
-    if not certificate.authority:
+    if not certificate.ca_pem:
         # The broker's CA was not found, so it may be in the Secret that `tls.caSecretName` refers to.
         needed.append(clients_name)
     for secret_name in needed:
         if secret_name and secrets[secret_name] is None:
-            return Broker(bus, certificate, login, f"Secret {namespace}/{secret_name} of {named} is missing.")
-    return Broker(bus, certificate, login)
+            return Broker(broker, certificate, login, f"Secret {namespace}/{secret_name} of {named} is missing.")
+    return Broker(broker, certificate, login)
 
 
 async def _read_cluster(management: ClusterReader, namespace: str, name: str) -> Object | None:

@@ -13,7 +13,7 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.x509.oid import NameOID
 
 from activities.clients.kube.cluster import Object
-from activities.delivery.backup import text_of
+from activities.delivery.backup import decode_value
 from workflows.rabbitmqvhost.delivery import CA
 
 
@@ -21,30 +21,30 @@ from workflows.rabbitmqvhost.delivery import CA
 class Certificate:
     """Describes the broker's certificate. A field is empty if it is unknown, as with a certificate from Vault.
 
-    chain      the broker's certificate and its intermediates, as PEM
-    authority  its CA, as PEM
-    names      the host names and addresses for which it is valid
+    chain   the broker's certificate and its intermediates, as PEM
+    ca_pem  its CA, as PEM
+    names   the host names and addresses for which it is valid
     """
 
     chain: str = ""
-    authority: str = ""
+    ca_pem: str = ""
     names: tuple[str, ...] = ()
 
 
 def certificate_in(own_secret: Object | None, clients_secret: Object | None) -> Certificate:
     """Reads the certificate and its CA from the Secrets that `tls.secretName` and `tls.caSecretName` name."""
-    own_ca = text_of(own_secret, CA)
-    clients_ca = text_of(clients_secret, CA)
-    pem = text_of(own_secret, "tls.crt")
+    own_ca = decode_value(own_secret, CA)
+    clients_ca = decode_value(clients_secret, CA)
+    pem = decode_value(own_secret, "tls.crt")
     chain = _parse_certificates(pem)
     if not chain:
-        return Certificate(authority=own_ca or clients_ca)
+        return Certificate(ca_pem=own_ca or clients_ca)
 
-    authority = own_ca
+    ca_pem = own_ca
     if not _has_signed(own_ca, chain) and _has_signed(clients_ca, chain):
         # Also keep the CA from the broker's own Secret, because it may be the root that signed the clients' CA.
-        authority = "\n".join(filter(None, (own_ca, clients_ca)))
-    return Certificate(chain=pem, authority=authority, names=_host_names(chain[0]))
+        ca_pem = "\n".join(filter(None, (own_ca, clients_ca)))
+    return Certificate(chain=pem, ca_pem=ca_pem, names=_host_names(chain[0]))
 
 
 def _parse_certificates(pem: str) -> list[x509.Certificate]:

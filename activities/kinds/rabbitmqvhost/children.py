@@ -16,7 +16,7 @@ from activities.step.context import StepContext
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, SECRET
 from workflows.api.meta import Meta
-from workflows.children.manifests import Manifests, parse_generation
+from workflows.children.manifests import ChildManifests, parse_generation
 from workflows.rabbitmqvhost import bus
 from workflows.rabbitmqvhost.bus import BrokerReport
 from workflows.rabbitmqvhost.topology import KINDS, Topology, cluster_of
@@ -43,8 +43,8 @@ async def read(ctx: StepContext, projection: Projection) -> Topology:
     children = _manifests(ctx)
     await projection.list(children.plane.namespace, (*KINDS, SECRET), contents=True)
     # An existing child cannot move to another broker, so its broker takes precedence over the ControlPlane's.
-    for child in projection.seen.children.values():
-        if child.kind in KINDS and ctx.marks.sweeps(child.kind, child.metadata):
+    for child in projection.observed.children.values():
+        if child.kind in KINDS and ctx.marks.may_sweep(child.kind, child.metadata):
             return Topology(children, cluster_of(child), ctx.inputs.ref)
     return Topology(children, bus.cluster_name(ctx.inputs.plane), ctx.inputs.ref)
 
@@ -52,52 +52,55 @@ async def read(ctx: StepContext, projection: Projection) -> Topology:
 async def converge(
     ctx: StepContext,
     projection: Projection,
-    ask: Callable[[], Awaitable[BrokerReport]],
+    fetch_report: Callable[[], Awaitable[BrokerReport]],
     decide: Callable[[BrokerReport, Observed], D],
 ) -> D:
     """Asks the broker, decides and writes, and repeats that while the children change."""
     changed = False
     for _ in range(_MOST_ROUNDS):
-        before = projection.seen.children
-        answers = await ask()
+        before = projection.observed.children
+        report = await fetch_report()
         try:
-            decision = await _drive(projection, set(before), partial(decide, answers))
+            decision = await _drive(projection, set(before), partial(decide, report))
         except _BrokerReportOutdated:
             continue
 
         # Run one more round if the previous round requested a repair that the broker does not show yet.
-        awaits_repair = changed and answers.needs_repair
-        changed = projection.seen.children != before
+        awaits_repair = changed and report.needs_repair
+        changed = projection.observed.children != before
         if ctx.read_only or ctx.seconds_left < rabbitmq.SECONDS:
             return decision
         if not changed and not awaits_repair:
             return decision
-        await asyncio.sleep(_PAUSE_SECONDS if answers.needs_repair else 0)
-    return decide(await ask(), projection.seen)
+        await asyncio.sleep(_PAUSE_SECONDS if report.needs_repair else 0)
+    return decide(await fetch_report(), projection.observed)
 
 
-async def _drive(projection: Projection, known: set[ObjectKey], decide: Callable[[Observed], D]) -> D:
-    """Drives the decision until a User or the Vhost disappears. `known` are the children when the broker was asked."""
+async def _drive(projection: Projection, known_children: set[ObjectKey], decide: Callable[[Observed], D]) -> D:
+    """Drives the decision until a User or the Vhost disappears.
 
-    def decide_unless_outdated(seen: Observed) -> D:
+    `known_children` are the children when the broker was asked.
+    """
+
+    def decide_unless_outdated(observed: Observed) -> D:
         # Query the broker again once a User or Vhost object is gone. The old report still lists the deleted user, so
         # the decision would recreate its object.
-        if any(key.kind in (BROKER_USER, BROKER_VHOST) for key in known - seen.children.keys()):
+        if any(key.kind in (BROKER_USER, BROKER_VHOST) for key in known_children - observed.children.keys()):
             raise _BrokerReportOutdated
-        known.update(seen.children)
-        return decide(seen)
+        known_children.update(observed.children)
+        return decide(observed)
 
     return await projection.drive(decide_unless_outdated)
 
 
-def _manifests(ctx: StepContext) -> Manifests:
+def _manifests(ctx: StepContext) -> ChildManifests:
     """Returns the builder of the order's manifests. It works without the plane, as the teardown may have none."""
     stand_in = ControlPlane(metadata=Meta(name="", namespace=ctx.inputs.order.plane_namespace))
-    return Manifests(ctx.marks, ctx.inputs.plane or stand_in)
+    return ChildManifests(ctx.marks, ctx.inputs.plane or stand_in)
 
 
 def _fill_user_secret(topology: Topology, body: Object) -> Object:
     if body["kind"] != SECRET:
         return body
-    number = parse_generation(body["metadata"]["name"].rpartition("-v")[2])
-    return with_values(body, {"username": topology.user_name(number), "password": passwords.new()})
+    generation = parse_generation(body["metadata"]["name"].rpartition("-v")[2])
+    return with_values(body, {"username": topology.user_name(generation), "password": passwords.generate()})

@@ -22,9 +22,11 @@ async def cut_off_users(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
         # The revocation is recorded on the Vhost, so the order's own reconciliation finishes removing the old users.
         return nothing_to_do()
 
-    def record_request(seen: Observed) -> LockoutProgress:
-        vhost = ctx.children.own(BROKER_VHOST, "vhost", seen)
-        return LockoutProgress(writes=revoke_all_generations(vhost, ctx.children.generations(BROKER_USER, USER, seen)))
+    def record_request(observed: Observed) -> LockoutProgress:
+        vhost = ctx.children.find_owned(BROKER_VHOST, "vhost", observed)
+        return LockoutProgress(
+            writes=revoke_all_generations(vhost, ctx.children.generations(BROKER_USER, USER, observed))
+        )
 
     async with await children.projection_of(ctx) as projection:
         topology = await children.read(ctx, projection)

@@ -38,14 +38,14 @@ async def remove_users(ctx: StepContext) -> RemovalDecision:
 async def delete_broker_users(ctx: StepContext, *, is_teardown: bool) -> RemovalDecision:
     """Removes all users of the order, and waits until all replicas of the broker are ready."""
 
-    def decide(topology: Topology, answers: BrokerReport | None, seen: Observed) -> RemovalDecision:
-        if answers is None:
-            return decide_removal((PERMISSIONS, USERS), ctx.marks, ctx.inputs.plane, seen)
+    def decide(topology: Topology, report: BrokerReport | None, observed: Observed) -> RemovalDecision:
+        if report is None:
+            return decide_removal((PERMISSIONS, USERS), ctx.marks, ctx.inputs.plane, observed)
         # The teardown needs the Vhost object to delete the vhost, or to tag it.
-        needs_child = is_teardown and (_drops_vhost(ctx) or bool(topology.missing_tags(answers.tags or ())))
-        if needs_child and (recreating := removal.decide_lost_vhost(topology, answers, seen)):
+        needs_child = is_teardown and (_drops_vhost(ctx) or bool(topology.missing_tags(report.tags or ())))
+        if needs_child and (recreating := removal.decide_lost_vhost(topology, report, observed)):
             return recreating
-        return removal.decide_users(topology, (), answers, seen)
+        return removal.decide_users(topology, (), report, observed)
 
     return await _remove(ctx, decide, needs_all_replicas=True)
 
@@ -53,26 +53,26 @@ async def delete_broker_users(ctx: StepContext, *, is_teardown: bool) -> Removal
 @implements(kind.REMOVE_VHOST)
 async def remove_vhost(ctx: StepContext) -> RemovalDecision:
     drop = _drops_vhost(ctx)
-    served = bool(ctx.inputs.order.status.get("vhost"))
+    was_provisioned = bool(ctx.inputs.order.status.get("vhost"))
     stays = ""
     if ctx.plane_is_gone and not drop:
         await _tag_unchecked(ctx)
 
-    def decide(topology: Topology, answers: BrokerReport | None, seen: Observed) -> RemovalDecision:
+    def decide(topology: Topology, report: BrokerReport | None, observed: Observed) -> RemovalDecision:
         nonlocal stays
-        removing = removal.decide_vhost(topology, answers, seen, drop=drop, served=served)
-        may_be_own = answers is not None and answers.tags is not None and not answers.foreign
-        stays = topology.vhost_name if may_be_own and not removing.left else ""
-        return removing
+        decision = removal.decide_vhost(topology, report, observed, drop=drop, was_provisioned=was_provisioned)
+        may_be_own = report is not None and report.tags is not None and not report.is_foreign
+        stays = topology.vhost_name if may_be_own and not decision.remaining else ""
+        return decision
 
-    removing = await _remove(ctx, decide)
-    if drop and stays and not removing.held and not ctx.read_only:
+    decision = await _remove(ctx, decide)
+    if drop and stays and not decision.blockers and not ctx.read_only:
         text = (
             "vhost %r and its messages were kept in the broker, because there is no evidence that this order used it."
             " If it is not needed, run: rabbitmqctl delete_vhost %s"
         )
         _log.warning(text, stays, stays, extra=ctx.log)
-    return removing
+    return decision
 
 
 async def _tag_unchecked(ctx: StepContext) -> None:
@@ -94,54 +94,54 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
     """
     async with await children.projection_of(ctx) as projection:
         topology = await children.read(ctx, projection)
-        if projection.seen.unserved.issuperset(KINDS):
+        if projection.observed.missing_crds.issuperset(KINDS):
             if ctx.inputs.order.status.get("vhost"):
                 _log_unchecked(ctx, topology, "The topology operator is not installed.")
             return RemovalDecision()
-        has_trace = bool(projection.seen.children or ctx.inputs.order.status.get("vhost"))
-        if not projection.seen.children:
+        has_trace = bool(projection.observed.children or ctx.inputs.order.status.get("vhost"))
+        if not projection.observed.children:
             await projection.get_missing(topology.vhost())
-            if removal.belongs_to_another_order(topology, projection.seen.of(topology.vhost())):
+            if removal.belongs_to_another_order(topology, projection.observed.get(topology.vhost())):
                 return RemovalDecision()
 
-        def unanswered(cause: str, *, can_pass: bool = True) -> RemovalDecision:
-            if has_trace or (can_pass and not _has_wait_expired(ctx)):
+        def unanswered(cause: str, *, is_transient: bool = True) -> RemovalDecision:
+            if has_trace or (is_transient and not _has_wait_expired(ctx)):
                 return _blocked_by_broker(cause)
             _log_unchecked(ctx, topology, cause)
             return RemovalDecision()
 
         try:
-            rabbit = await broker.find(ctx.management, ctx.inputs.order.plane_namespace, topology.cluster)
+            broker_client = await broker.find(ctx.management, ctx.inputs.order.plane_namespace, topology.cluster)
         except BrokerLookupError as error:
             if error.gone or ctx.plane_is_gone:
                 return await _remove_unchecked(ctx, projection, topology, decide)
-            return unanswered(str(error), can_pass=error.reason != reasons.NOT_SUPPORTED)
+            return unanswered(str(error), is_transient=error.reason != reasons.NOT_SUPPORTED)
         if ctx.plane_is_gone:
             return await _remove_unchecked(ctx, projection, topology, decide)
-        if rabbit.bus.unavailable:
-            return unanswered(rabbit.bus.unavailable)
+        if broker_client.cluster.unavailable:
+            return unanswered(broker_client.cluster.unavailable)
 
-        def decide_if_answered(answers: BrokerReport, seen: Observed) -> RemovalDecision:
-            if answers.error:
-                return unanswered(answers.error)
-            removing = decide(topology, answers, seen)
+        def decide_if_answered(report: BrokerReport, observed: Observed) -> RemovalDecision:
+            if report.error:
+                return unanswered(report.error)
+            decision = decide(topology, report, observed)
             # The order can have open connections only if the vhost exists, and its tag, the children or the status show
             # that an order has used it.
-            is_tagged = TAG in (answers.tags or ()) and not answers.foreign
-            had_users = is_tagged or (has_trace and answers.tags is not None)
-            if needs_all_replicas and had_users and not removing.left:
-                return replace(removing, left=removal.describe_open_connections(rabbit.bus))
-            return removing
+            is_tagged = TAG in (report.tags or ()) and not report.is_foreign
+            had_users = is_tagged or (has_trace and report.tags is not None)
+            if needs_all_replicas and had_users and not decision.remaining:
+                return replace(decision, remaining=removal.describe_open_connections(broker_client.cluster))
+            return decision
 
         return await children.converge(
-            ctx, projection, lambda: rabbit.ask(ctx, topology, projection.seen), decide_if_answered
+            ctx, projection, lambda: broker_client.fetch_report(ctx, topology, projection.observed), decide_if_answered
         )
 
 
 async def _remove_unchecked(
     ctx: StepContext, projection: Projection, topology: Topology, decide: _Decide
 ) -> RemovalDecision:
-    names = _child_names(projection.seen)
+    names = _child_names(projection.observed)
     if names and not ctx.read_only:
         text = "the ControlPlane or its broker no longer exists, so removal from the broker is not verified for: %s"
         _log.warning(text, ", ".join(names), extra=ctx.log)
@@ -149,8 +149,8 @@ async def _remove_unchecked(
 
 
 def _has_wait_expired(ctx: StepContext) -> bool:
-    deleted = ctx.inputs.order.deleted
-    return deleted is not None and datetime.now(UTC) >= deleted + _TRACELESS_WAIT
+    deleted_at = ctx.inputs.order.deleted
+    return deleted_at is not None and datetime.now(UTC) >= deleted_at + _TRACELESS_WAIT
 
 
 def _log_unchecked(ctx: StepContext, topology: Topology, cause: str) -> None:
@@ -158,10 +158,10 @@ def _log_unchecked(ctx: StepContext, topology: Topology, cause: str) -> None:
         _log.warning("vhost %r and its users may be left in the broker. %s", topology.vhost_name, cause, extra=ctx.log)
 
 
-def _child_names(seen: Observed) -> list[str]:
-    return sorted(key.name for key in seen.children if key.kind in KINDS)
+def _child_names(observed: Observed) -> list[str]:
+    return sorted(key.name for key in observed.children if key.kind in KINDS)
 
 
 def _blocked_by_broker(cause: str) -> RemovalDecision:
     message = f"{cause} Deletion is blocked, because the users and the vhost would otherwise remain in the broker."
-    return RemovalDecision(held=(not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_BROKER, message),))
+    return RemovalDecision(blockers=(not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_BROKER, message),))

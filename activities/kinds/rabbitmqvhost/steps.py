@@ -35,16 +35,16 @@ async def provision_vhost(ctx: StepContext) -> Decision:
     async with await children.projection_of(ctx) as projection:
         topology = await children.read(ctx, projection)
         try:
-            rabbit = await broker.find(ctx.management, ctx.plane.namespace, topology.cluster)
+            broker_client = await broker.find(ctx.management, ctx.plane.namespace, topology.cluster)
         except BrokerLookupError as error:
             if error.gone and topology.cluster != bus.cluster_name(ctx.plane):
                 return await _move_to_new_broker(ctx, projection, str(error))
             return Decision(verdict=not_ready(reasons.VHOST_READY, error.reason, str(error)))
-        if refusal := await _check_new_order(ctx, rabbit):
+        if refusal := await _check_new_order(ctx, broker_client):
             return refusal
         await ctx.record_cluster()
         await projection.get_missing(topology.vhost(), delivered_reference(ctx.inputs.ref))
-        return await _provision(ctx, projection, topology, rabbit)
+        return await _provision(ctx, projection, topology, broker_client)
 
 
 @implements(kind.DELIVER)
@@ -55,39 +55,39 @@ async def deliver_vhost(ctx: StepContext) -> Decision:
     vhost = parse_child(BROKER_VHOST, raw) if raw else None
     topology = Topology(ctx.children, cluster_of(vhost) if vhost else bus.cluster_name(ctx.plane), ref)
     try:
-        rabbit = await broker.find(ctx.management, ctx.plane.namespace, topology.cluster)
+        broker_client = await broker.find(ctx.management, ctx.plane.namespace, topology.cluster)
     except BrokerLookupError as error:
         return Decision(verdict=not_ready(DELIVERY_READY, error.reason, str(error)))
-    to = delivery.address(ref, ctx.plane, rabbit.bus)
-    if to is None:
-        return Decision(verdict=delivery.report_missing_address(ref, ctx.plane, rabbit.bus))
-    tls = delivery.has_tls(ref, ctx.plane, rabbit.bus)
+    address = delivery.address(ref, ctx.plane, broker_client.cluster)
+    if address is None:
+        return Decision(verdict=delivery.report_missing_address(ref, ctx.plane, broker_client.cluster))
+    tls = delivery.has_tls(ref, ctx.plane, broker_client.cluster)
     # Wait for the missing TLS Secret, because delivering now would remove the CA from the order's working Secret.
-    if tls and rabbit.missing_secret:
-        return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_ADMIN, rabbit.missing_secret))
+    if tls and broker_client.missing_secret:
+        return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_ADMIN, broker_client.missing_secret))
 
     users = users_from_status(ctx.inputs.order.status)
-    number = users.generation or 0
-    password = await read_value(ctx, ctx.children, f"{PASSWORD}{number}", "password")
+    generation = users.generation or 0
+    password = await read_value(ctx, ctx.children, f"{PASSWORD}{generation}", "password")
     if not password:
         message = (
-            f"The password of the RabbitMQ user (generation {number}) is missing. A new user and password will be"
+            f"The password of the RabbitMQ user (generation {generation}) is missing. A new user and password will be"
             " delivered instead."
         )
         return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_PASSWORD, message, REFRESH_SECONDS))
 
-    values = delivery.secret_values(to, topology.vhost_name, topology.user_name(number), password, tls=tls)
+    values = delivery.secret_values(address, topology.vhost_name, topology.user_name(generation), password, tls=tls)
     additional = {}
-    if tls and rabbit.certificate.authority:
-        additional[delivery.CA] = rabbit.certificate.authority
+    if tls and broker_client.certificate.ca_pem:
+        additional[delivery.CA] = broker_client.certificate.ca_pem
     # After `rotate --now`, do not wait for the backup, because the leaked user stays valid until
     # its successor is delivered.
     is_revoking = (users.revoked_generation or 0) < read_revoked_generation(vhost)
     decision = await deliver(ctx, delivery.LAYOUT, values, additional, users.last_rotation if is_revoking else None)
     if not decision.verdict.status:
         return decision
-    verdict = delivery.check_certificate(decision.verdict, ref, to, rabbit.bus, tls=tls)
-    return replace(decision, verdict=verdict, fields={**decision.fields, "host": to.host, "port": to.port})
+    verdict = delivery.check_certificate(decision.verdict, ref, address, broker_client.cluster, tls=tls)
+    return replace(decision, verdict=verdict, fields={**decision.fields, "host": address.host, "port": address.port})
 
 
 @implements(kind.ROTATION)
@@ -96,47 +96,59 @@ async def request_vhost_user(ctx: StepContext, generation: int) -> None:
     await request_generation(ctx, BROKER_VHOST, "vhost", generation + 1, leaked)
 
 
-async def _check_new_order(ctx: StepContext, rabbit: Broker) -> Decision | None:
+async def _check_new_order(ctx: StepContext, broker_client: Broker) -> Decision | None:
     """Refuses a new order if the broker admits no password or the store for the backup is not ready. Else None."""
     if ctx.inputs.order.status.get("passwordGeneration"):
         # Never block an order that already has users, because its replaced users still have to be deleted.
         return None
-    if cause := rabbit.unsupported(tls=delivery.has_tls(ctx.inputs.ref, ctx.plane, rabbit.bus)):
+    if cause := broker_client.describe_unsupported(
+        tls=delivery.has_tls(ctx.inputs.ref, ctx.plane, broker_client.cluster)
+    ):
         return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.NOT_SUPPORTED, cause))
     if fault := await stores.backup_fault(ctx):
         return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.STORE_NOT_READY, fault))
     return None
 
 
-async def _provision(ctx: StepContext, projection: Projection, topology: Topology, rabbit: Broker) -> Decision:
+async def _provision(ctx: StepContext, projection: Projection, topology: Topology, broker_client: Broker) -> Decision:
     order = ctx.inputs.order
     spec = RabbitMQVhostSpec.model_validate(order.spec)
     status = users_from_status(order.status)
-    tls = delivery.has_tls(ctx.inputs.ref, ctx.plane, rabbit.bus)
+    tls = delivery.has_tls(ctx.inputs.ref, ctx.plane, broker_client.cluster)
     terms = UserTerms(
         children=ctx.children,
-        delivered=delivered_reference(ctx.inputs.ref),
+        delivered_secret=delivered_reference(ctx.inputs.ref),
         schedule=spec.rotation,
-        declared=spec.password_generation,
+        spec_generation=spec.password_generation,
         paused=bool(order.paused),
         topology=topology,
-        bus=rabbit.bus,
+        broker=broker_client.cluster,
         limits=dict(ctx.options.vhost_limits),
         management_access=spec.management_access,
     )
 
-    def users(answers: BrokerReport) -> UserGenerations:
-        return UserGenerations(replace(terms, answers=answers), status, projection.seen).recovered()
+    def users(report: BrokerReport) -> UserGenerations:
+        return UserGenerations(replace(terms, report=report), status, projection.observed).with_recovered_status()
 
     async def ask() -> BrokerReport:
-        answers = await rabbit.ask(ctx, topology, projection.seen, lambda answers: users(answers).wanted)
-        wanted = users(answers).wanted
-        await projection.get_missing(topology.secret(wanted), topology.user(wanted), topology.permission(wanted))
+        report = await broker_client.fetch_report(
+            ctx, topology, projection.observed, lambda report: users(report).desired
+        )
+        desired_generation = users(report).desired
+        await projection.get_missing(
+            topology.secret(desired_generation),
+            topology.user(desired_generation),
+            topology.permission(desired_generation),
+        )
         # Test the credentials last, so that the test connections do not appear in the broker's list of connections.
-        return replace(answers, logins=await rabbit.logins(ctx, topology, users(answers).logins_to_try, tls=tls))
+        return replace(
+            report, logins=await broker_client.test_logins(ctx, topology, users(report).logins_to_try, tls=tls)
+        )
 
-    def decide(answers: BrokerReport, seen: Observed) -> Decision:
-        return provision.decide(replace(terms, answers=answers), status, seen, retains=spec.deletion_policy != "Delete")
+    def decide(report: BrokerReport, observed: Observed) -> Decision:
+        return provision.decide(
+            replace(terms, report=report), status, observed, retain=spec.deletion_policy != "Delete"
+        )
 
     return await children.converge(ctx, projection, ask, decide)
 
@@ -144,6 +156,6 @@ async def _provision(ctx: StepContext, projection: Projection, topology: Topolog
 async def _move_to_new_broker(ctx: StepContext, projection: Projection, cause: str) -> Decision:
     """Deletes the children of a RabbitmqCluster that is gone, so that they are made again for the plane's new one."""
     declared = (PERMISSIONS, USERS, VHOSTS)
-    removing = await projection.drive(lambda seen: decide_removal(declared, ctx.marks, ctx.plane, seen))
+    removal = await projection.drive(lambda observed: decide_removal(declared, ctx.marks, ctx.plane, observed))
     message = f"{cause} The vhost will be recreated on {bus.cluster_name(ctx.plane)}, without its messages."
-    return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_VHOST, message), writes=removing.writes)
+    return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_VHOST, message), writes=removal.writes)

@@ -80,7 +80,7 @@ class Sample:
 
     def owns(self, child: dict[str, Any]) -> bool:
         labels = child["metadata"].get("labels") or {}
-        return order_from_labels(self.kind, labels, at_home=self.kind == "KeystoneService") == self.ref
+        return order_from_labels(self.kind, labels, management_only=self.kind == "KeystoneService") == self.ref
 
     async def place(self, here: Stack, body: dict[str, Any] | None = None) -> None:
         """Applies the sample, or `body` in its place."""

@@ -70,7 +70,7 @@ async def _undo_revocations(console: Console, here: Stack, samples: Sequence[Sam
     leases = await kube.items(here, "management", "leases.coordination.k8s.io", selector="c5c3.io/lockout")
     commands = {
         lockout.undo_command
-        for lockout in map(Lockout.of, leases)
+        for lockout in map(Lockout.from_lease, leases)
         if lockout and not lockout.undo and (lockout.cluster, lockout.namespace) in tenants
     }
     for command in sorted(commands):

@@ -78,11 +78,13 @@ async def test_unassign_removes_every_duplicate_and_names_the_consents_that_rema
     printed = await edit(world, "unassign", "books")
     assert f"still assigned: books@{TARGET}" in printed.out
     assert [text for text in ("frozen", "--withdraw-services books", "Flux") if text not in printed.err] == []
-    assert AssignmentEditor.of(await live(world)) == AssignmentEditor([ON_TARGET], ["books"])
+    assert AssignmentEditor.from_plane(await live(world)) == AssignmentEditor([ON_TARGET], ["books"])
 
     await edit(world, "assign", f"books@{TARGET}=a,b")
     assert (await edit(world, "unassign", f"books books@{TARGET}=a --withdraw-services books")).code == 0
-    assert AssignmentEditor.of(await live(world)) == AssignmentEditor([{**ON_TARGET, "allowedRoles": ["b"]}], [])
+    assert AssignmentEditor.from_plane(await live(world)) == AssignmentEditor(
+        [{**ON_TARGET, "allowedRoles": ["b"]}], []
+    )
 
 
 async def test_assign_and_unassign_replace_and_remove_groups_like_roles(world: World) -> None:
@@ -92,14 +94,14 @@ async def test_assign_and_unassign_replace_and_remove_groups_like_roles(world: W
     printed = await edit(world, "assign", "books --group Équipe --group all@example.org@sso -o json")
     assert (printed.json["changes"][0]["removedGroups"], "GroupNotAllowed" in printed.err) == (["former"], True)
     from_sso = {"name": "all@example.org", "domainName": "sso"}
-    assert AssignmentEditor.of(await live(world)).entries == [
+    assert AssignmentEditor.from_plane(await live(world)).entries == [
         {**entry, "allowedGroups": [{"name": "Équipe"}, from_sso]}
     ]
 
     assert not (await edit(world, "assign", "books=member -o json")).json["changed"]
     assert not (await edit(world, "unassign", "books --group Équipe@sso -o json")).json["changed"]
     await edit(world, "unassign", "books --group Équipe@Default")
-    assert AssignmentEditor.of(await live(world)).entries == [{**entry, "allowedGroups": [from_sso]}]
+    assert AssignmentEditor.from_plane(await live(world)).entries == [{**entry, "allowedGroups": [from_sso]}]
 
 
 async def test_projects_are_added_renamed_and_removed_one_at_a_time(world: World) -> None:
@@ -107,7 +109,7 @@ async def test_projects_are_added_renamed_and_removed_one_at_a_time(world: World
     first, second = "1" * 32, "2" * 32
 
     async def allowed() -> list[tuple[str, ...]]:
-        listed = AssignmentEditor.of(await live(world)).entries[0]["allowedProjects"]
+        listed = AssignmentEditor.from_plane(await live(world)).entries[0]["allowedProjects"]
         return [(project["name"], project["domainName"], project["id"]) for project in listed]
 
     printed = await edit(world, "assign", "books --project books")
@@ -161,7 +163,7 @@ async def test_assign_keeps_a_concurrent_edit_of_the_plane(world: World, monkeyp
 
     monkeypatch.setattr(Cluster, "patch", overtaken)
     assert (await edit(world, "assign", "books")).code == 0
-    assert AssignmentEditor.of(await live(world)).entries == [{"namespace": "joins"}, {"namespace": "books"}]
+    assert AssignmentEditor.from_plane(await live(world)).entries == [{"namespace": "joins"}, {"namespace": "books"}]
 
 
 async def test_assign_beyond_the_maximum_of_namespaces_fails_and_names_the_limit(world: World) -> None:

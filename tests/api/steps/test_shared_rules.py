@@ -181,7 +181,7 @@ def foreign(order: Order) -> list[tuple[str, Object, str]]:
         ),
     }
     reason, first = bodies[order.ref.kind]
-    return [(suffix, body, reason) for suffix, body in first.items()] + (delivery if order.kind.delivers else [])
+    return [(suffix, body, reason) for suffix, body in first.items()] + (delivery if order.kind.delivers_secret else [])
 
 
 @pytest.mark.row("U27", "R22", "AC15")

@@ -40,7 +40,9 @@ pytestmark = pytest.mark.real_server
 @asynccontextmanager
 async def signals_of(tenant: Tenant, folder: Path) -> AsyncIterator[Mine]:
     signals = Mine(tenant.world.order_ns)
-    async with watching(await operator(tenant.world.stack, folder), signals, rates=replace(RATES, fold_child=0.2)):
+    async with watching(
+        await operator(tenant.world.stack, folder), signals, rates=replace(RATES, child_min_interval=0.2)
+    ):
         yield signals
 
 
@@ -78,7 +80,9 @@ async def test_each_change_signals_exactly_the_orders_that_depend_on_it(tenant: 
         for order in (user, role, app):
             await order.patch({"metadata": {"labels": {"edited": "true"}}})
             await wakes(order)
-            for child in [order[suffix] for suffix in await order.children()] + [order.delivered] * order.kind.delivers:
+            for child in [order[suffix] for suffix in await order.children()] + [
+                order.delivered
+            ] * order.kind.delivers_secret:
                 await child.delete()
                 await wakes(order)
         await namesakes[0]["user"].create(given.managed(name="far"))
@@ -121,7 +125,7 @@ async def test_orders_on_a_target_cluster_follow_the_registrations_current_names
 
     first = await tenant.order(USER, cluster=TARGET)
     async with running(Engine(tenant.operator, signals, world.plane_ns, REGISTRY, rates=RATES)) as engine:
-        await until(lambda: not engine.stale(90))
+        await until(lambda: not engine.describe_stale_streams(90))
         assert await quiet(signals) == []
         await register(namespaces="x", assignedNamespaces=f" {world.order_ns} ")
         await served(first)

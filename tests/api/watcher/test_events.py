@@ -93,7 +93,7 @@ async def test_each_watched_kind_signals_exactly_the_affected_orders_and_our_own
         await place.delete(CONTROL_PLANE, plane)
         await woken(signaller, *everyone)
         await place.patch(KEYSTONE_PROJECT, "reporting", {"metadata": {"finalizers": None}})
-        assert engine.stale(90) == []
+        assert engine.describe_stale_streams(90) == []
 
 
 async def wakes_by_reference(place: Place, signaller: Mine, kind: Kind, spec: Object) -> None:

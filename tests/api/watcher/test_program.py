@@ -108,4 +108,4 @@ async def test_lease_is_released_on_sigterm(
     lease = await patiently(lambda: place.management.get(LEASE, "c5c3-system", NAME))
     assert lease
     assert lease["spec"]["holderIdentity"] == ""
-    assert Installation.of(lease).operator_version == version()
+    assert Installation.from_lease(lease).operator_version == version()

@@ -46,7 +46,14 @@ from workflows.logins.passwords import GENERATION
 from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.row("S21")
-RATES = RateLimits(fold=0.2, fold_child=0.2, hold=0, cold=200, first_pause=0.05, longest_pause=0.5)
+RATES = RateLimits(
+    min_interval=0.2,
+    child_min_interval=0.2,
+    max_child_delay=0,
+    cold_start_per_second=200,
+    first_pause=0.05,
+    longest_pause=0.5,
+)
 WHEN = "2026-11-30T00:00:00Z"
 
 
@@ -144,7 +151,7 @@ async def test_each_source_signals_exactly_its_keystoneservices(
         await by_owner(services, signaller, mine, order)
         await by_name(services, signaller, mine, away)
         await by_plane(services, signaller, everyone)
-        assert engine.stale(90) == []
+        assert engine.describe_stale_streams(90) == []
 
 
 def undeclared_credential(mine: OrderRef, made: list[Object]) -> Object:

@@ -14,7 +14,7 @@ from tests.support.watcher.place import Mine, api_port, operator, place_on, watc
 from watcher.health import Health
 from watcher.informer.stream import StreamTimings
 
-PACE = StreamTimings(silence=3, first_pause=0.1, longest_pause=0.5)
+PACE = StreamTimings(idle_timeout=3, first_pause=0.1, longest_pause=0.5)
 FRESH = 15.0
 """The health limit, longer than a silence plus a hanging list. Bookmarks take a minute, so lists keep it fresh."""
 
@@ -32,7 +32,7 @@ async def test_an_order_written_while_the_watches_were_dead_is_served(api_stack:
             await place.order()
             began = time.monotonic()
             await until(lambda: any(why.startswith("keystoneprojects on the man") for why in health.why_not_ready()))
-            assert time.monotonic() - began >= FRESH - PACE.silence - 1
+            assert time.monotonic() - began >= FRESH - PACE.idle_timeout - 1
             assert signaller.signals == [], "nothing can have come through"
             assert between.connections - connections < 4 * len(engine.streams), "and nobody hammers"
             between.heal()

@@ -36,7 +36,7 @@ async def cluster_of(kubeconfig: Path) -> AsyncIterator[Cluster]:
 async def refusal(kubeconfig: Path, settings: WorkerSettings | None = None) -> str:
     async with cluster_of(kubeconfig) as cluster:
         with pytest.raises(CannotStart) as error:
-            await check_cluster(cluster, settings or WorkerSettings(kubeconfig=kubeconfig), REGISTRY, patience=1)
+            await check_cluster(cluster, settings or WorkerSettings(kubeconfig=kubeconfig), REGISTRY, timeout=1)
     assert "\n" not in str(error.value)
     return str(error.value)
 

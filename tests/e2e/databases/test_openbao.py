@@ -19,7 +19,7 @@ from deploy.local.parts import openbao, operator
 from tests.support.stack.databases import CLIENT, LOGIN, LOGOUT, Estate, Witness, estate
 from tests.support.stack.stage import Stage, unique
 from workflows.api.openbao import OpenBaoAddress
-from workflows.mariadbdatabase.users import role, same_role
+from workflows.mariadbdatabase.users import is_same_role, role
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 
@@ -59,7 +59,7 @@ async def test_roles_and_leases_are_read_written_revoked_and_deleted(teller: Tel
         await session.write_role(name, wanted)
         stored = await session.read_role(name)
         assert stored is not None
-        assert same_role(stored, wanted)
+        assert is_same_role(stored, wanted)
         await session.revoke(name)
         await session.delete_role(name)
         assert await session.read_role(name) is None
@@ -101,7 +101,7 @@ async def test_operators_policy_allows_managing_order_roles_and_forbids_other_pa
     name = teller.name("held")
     async with teller.session() as session:
         await session.write_role(name, role("x", ground.namespace))
-        ask = session._connection.ask
+        ask = session._connection.request
         for method, path in (
             ("GET", f"database/mariadb/config/keystone-{ground.namespace}"),
             ("POST", f"database/mariadb/config/keystone-{ground.namespace}"),
@@ -153,7 +153,7 @@ async def test_unmounted_path_is_an_error_and_never_counts_as_an_absent_role(tel
     async with teller.session() as session:
         session._connection._adapter.token = openbao.connection(teller.ground.stage.stack).token
         with pytest.raises(OpenBaoError, match="no handler for route"):
-            await asyncio.to_thread(session._connection.ask, "GET", "nowhere/roles/x", None, absent=True)
+            await asyncio.to_thread(session._connection.request, "GET", "nowhere/roles/x", None, missing_ok=True)
         session._connection._adapter.token = ""  # do not revoke the root token
 
 

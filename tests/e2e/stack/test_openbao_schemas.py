@@ -220,7 +220,7 @@ async def test_server_that_requires_tls_is_verified_with_the_planes_ca(bank: Ban
         for encryption, answers in (
             (None, False),
             (Encryption(), True),
-            (Encryption(needed=False), True),
+            (Encryption(required=False), True),
             (Encryption(ca.read_text(), "maria.folding.svc"), True),
             (Encryption(ca.read_text(), "other.folding.svc"), False),
         ):

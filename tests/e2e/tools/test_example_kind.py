@@ -144,7 +144,13 @@ async def cluster(real_stack: Stage) -> AsyncIterator[Cluster]:
     async with (
         assembly.build(client, WorkerSettings(task_queue=QUEUE), REGISTRY.workflows, activities),
         running(
-            Engine(management, TemporalSignaller(client, QUEUE), NO_TARGETS, REGISTRY, rates=RateLimits(fold_child=0.5))
+            Engine(
+                management,
+                TemporalSignaller(client, QUEUE),
+                NO_TARGETS,
+                REGISTRY,
+                rates=RateLimits(child_min_interval=0.5),
+            )
         ),
     ):
         yield management

@@ -66,13 +66,13 @@ class Story:
         self.series = replace(self.series, schedule=Schedule(interval=interval * HOUR, grace_period=grace * HOUR))
 
     def raise_by(self, step: int) -> None:
-        self.series = replace(self.series, declared=max([self.series.declared, *self.credentials]) + step)
+        self.series = replace(self.series, spec_generation=max([self.series.spec_generation, *self.credentials]) + step)
 
     def lose_status(self) -> None:
         self.status = CredentialStatus()
 
     def lose_secret(self, number: int) -> None:
-        if self._seen.of(self.series.secret(number)):
+        if self._seen.get(self.series.secret(number)):
             self.live.drop(self.series.secret(number))
 
     def reconcile(self, *, report: bool = True) -> Decision:
@@ -87,7 +87,9 @@ class Story:
         if status.id and (secret := self._secret(status.generation or 0)) and not self.blocked:
             assert self.secrets[status.id] == secret, "the delivered secret does not fit its credential"
             self.delivered = status.id
-            self.live.put(self.series.delivered, data={"application_credential_id": fingerprint(status.id.encode())})
+            self.live.put(
+                self.series.delivered_secret, data={"application_credential_id": fingerprint(status.id.encode())}
+            )
         self.status = status if report else self.status
         return decision
 
@@ -122,7 +124,7 @@ class Story:
         raise AssertionError(f"the order does not settle: {decision}")
 
     def _secret(self, number: int) -> str:
-        secret = self._seen.of(self.series.secret(number))
+        secret = self._seen.get(self.series.secret(number))
         return secret.data["value"] if secret else ""
 
     def _write(self, write: Write) -> None:
@@ -133,16 +135,16 @@ class Story:
         elif child is None:
             self.live.put(write.body)
             self._pending[write.name] = write.body
-        elif write.act is WriteOperation.PATCH and "spec" not in write.body:
+        elif write.operation is WriteOperation.PATCH and "spec" not in write.body:
             added = write.body["metadata"]["annotations"]
             assert set(added) == {"c5c3.io/revoking-since"}
             meta = child.metadata.model_copy(update={"annotations": child.metadata.annotations | added})
             self.live.children[name] = child.model_copy(update={"metadata": meta})
-        elif write.act is WriteOperation.PATCH:
+        elif write.operation is WriteOperation.PATCH:
             assert set(write.body["spec"]) == {"cloudCredentialsRef"}
             self.live.children[name] = child.model_copy(update={"spec": child.spec | write.body["spec"]})
         else:
-            assert write.act is WriteOperation.DELETE, "a generation is written once"
+            assert write.operation is WriteOperation.DELETE, "a generation is written once"
             self._delete(write, child)
 
     def _delete(self, write: Write, child: Child) -> None:

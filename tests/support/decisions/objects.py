@@ -152,7 +152,7 @@ def allowing(**entry: Any) -> ControlPlane:
 
 def writes(result: Any) -> list[tuple[WriteOperation, str]]:
     """The act and the name, without the order's prefix, of each write of a decision."""
-    return [(write.act, write.name.removeprefix(MARKS.prefix)) for write in getattr(result, "writes", result)]
+    return [(write.operation, write.name.removeprefix(MARKS.prefix)) for write in getattr(result, "writes", result)]
 
 
 def deleted(result: Any) -> list[str]:
@@ -161,7 +161,9 @@ def deleted(result: Any) -> list[str]:
 
 def created(result: Any) -> list[Child]:
     """The children that a decision creates or applies, once K-ORC has reported them as Available."""
-    return [live(write.body) for write in result.writes if write.act in (WriteOperation.CREATE, WriteOperation.APPLY)]
+    return [
+        live(write.body) for write in result.writes if write.operation in (WriteOperation.CREATE, WriteOperation.APPLY)
+    ]
 
 
 def synced(body: Body, status: str = "True", message: str = "") -> Child:

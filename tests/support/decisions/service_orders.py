@@ -72,7 +72,7 @@ class Live:
             children=dict(self.children),
             absent=frozenset({fetch, *leases} - self.children.keys()),
             claims=dict(self.claims),
-            unserved=self.unserved,
+            missing_crds=self.unserved,
             ids=self.ids,
             now=NOW,
         )
@@ -80,14 +80,14 @@ class Live:
 
 NOTHING_SWEPT = RemovalDecision()
 SWEEPING = RemovalDecision(
-    writes=(Write(act=WriteOperation.DELETE, kind=KORC_ROLE, name="old"),),
-    left=("Role openstack/old to be removed",),
+    writes=(Write(operation=WriteOperation.DELETE, kind=KORC_ROLE, name="old"),),
+    remaining=("Role openstack/old to be removed",),
     linger=True,
 )
 
 
 def does(decision: Decision | ChildState | RemovalDecision) -> list[tuple[WriteOperation, str, str]]:
-    return [(write.act, write.kind.kind, write.name) for write in decision.writes]
+    return [(write.operation, write.kind.kind, write.name) for write in decision.writes]
 
 
 def stands(found: ChildState, phase: Phase) -> str:

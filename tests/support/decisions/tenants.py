@@ -9,7 +9,7 @@ from tests.support.tenants import PROJECT, USER
 from tests.support.things import plane
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.orders.keystoneuser import KeystoneUserStatus
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.keystone.membership import Membership
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import ObservedOrder, StepInput
@@ -24,8 +24,8 @@ def inputs(kind: str, cluster: str = "", **spec: Any) -> StepInput:
     return StepInput(ref=ref, order=ObservedOrder(uid="uid-1", spec=MINIMAL | spec), plane=plane())
 
 
-def children(kind: str, cluster: str = "") -> Manifests:
-    return Manifests(REGISTRY[kind].marks(inputs(kind, cluster).ref, "uid-1"), plane())
+def children(kind: str, cluster: str = "") -> ChildManifests:
+    return ChildManifests(REGISTRY[kind].marks(inputs(kind, cluster).ref, "uid-1"), plane())
 
 
 def membership(cluster: str = "") -> Membership:

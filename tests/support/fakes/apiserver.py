@@ -142,7 +142,7 @@ class FakeApiServer(Cluster):
         labels: Mapping[str, str] | None = None,
         name: str | None = None,
         seconds: int,
-        silence: float = 70.0,
+        idle_timeout: float = 70.0,
         metadata_only: bool = False,
     ) -> AsyncGenerator[Object]:
         query = {"labelSelector": selector(labels or {}), "fieldSelector": f"metadata.name={name}" if name else ""}

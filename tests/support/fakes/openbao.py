@@ -62,12 +62,12 @@ class FakeOpenBao(OpenBao):
     @asynccontextmanager
     @override
     async def session(
-        self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float | None = None
+        self, address: OpenBaoAddress, tls_data: Mapping[str, bytes], until: float, seconds: float | None = None
     ) -> AsyncIterator[Any]:
-        assert all(pair.get(key) for key in ("ca.crt", "tls.crt", "tls.key"))
-        self.servers.append(bao)
+        assert all(tls_data.get(key) for key in ("ca.crt", "tls.crt", "tls.key"))
+        self.servers.append(address)
         self.record("login")
-        async with super().session(bao, pair, until, seconds) as session:
+        async with super().session(address, tls_data, until, seconds) as session:
             try:
                 yield _Recorded(session, self)
             finally:
@@ -81,9 +81,11 @@ class FakeOpenBao(OpenBao):
             raise self.refuse[operation]
 
     @override
-    def _open(self, bao: OpenBaoAddress, pair: Mapping[str, bytes], until: float, seconds: float) -> OpenBaoConnection:
-        connection = _Wire(self, bao, seconds, until)
-        connection.login(bao.mount)
+    def _open(
+        self, address: OpenBaoAddress, tls_data: Mapping[str, bytes], until: float, seconds: float
+    ) -> OpenBaoConnection:
+        connection = _Wire(self, address, seconds, until)
+        connection.login(address.mount)
         return connection
 
     def credential(self, path: str) -> dict[str, str] | None:

@@ -24,7 +24,7 @@ def context(kind: Kind = KEYSTONE_PROJECT, **order: Any) -> StepContext:
     """Its write guard permits every write. `inputs` describes the arguments."""
     server = FakeApiServer()
     given = inputs(**order).model_copy(update={"ref": ORDER.model_copy(update={"kind": kind.kind})})
-    guard = SimpleNamespace(check=AsyncMock(), check_order=AsyncMock(), left=15.0, extends_deadline=False)
+    guard = SimpleNamespace(check=AsyncMock(), check_order=AsyncMock(), seconds_left=15.0, extends_deadline=False)
     return StepContext(REGISTRY[kind.kind], given, Clusters(server, "clusters"), server, None, None, None, guard)
 
 
@@ -52,6 +52,6 @@ async def writes_only_under_guard(ctx: StepContext, work: Callable[[StepContext]
     before = ctx.management.version
     obsolete = AsyncMock(side_effect=StepObsolete("obsolete"))
     with pytest.raises(StepObsolete):
-        await work(replace(ctx, guard=SimpleNamespace(check=obsolete, check_order=obsolete, left=15.0)))
+        await work(replace(ctx, guard=SimpleNamespace(check=obsolete, check_order=obsolete, seconds_left=15.0)))
     assert ctx.management.version == before
     assert await has_written(ctx, work(ctx))

@@ -18,4 +18,4 @@ def session_with(run: AsyncMock) -> SimpleNamespace:
 
 
 def database_context(**order: Any) -> DatabaseContext:
-    return DatabaseContext.of(context(MARIADB_DATABASE, over=plane(), **order))
+    return DatabaseContext.from_context(context(MARIADB_DATABASE, over=plane(), **order))

@@ -36,6 +36,6 @@ async def put_deleting(ctx: StepContext, body: Body) -> None:
 
 
 def service_context(status: Body | None = None, **account: Any) -> ServiceContext:
-    return ServiceContext.of(
+    return ServiceContext.from_context(
         context(KEYSTONE_SERVICE, status={"account": status}, account={"project": {"name": "atlas"}, **account})
     )

@@ -68,12 +68,12 @@ class AuditedTenant(Tenants):
             list=self._listed_in_openbao, read=self._read_in_openbao, url="https://openbao", adapter=adapter
         )
         with (
-            mock.patch.object(config, "of_entry", return_value=cloud),
+            mock.patch.object(config, "cloud_from_entry", return_value=cloud),
             mock.patch.object(login, "connect", return_value=(self.api, None)),
             mock.patch.object(openbao, "client", return_value=bao),
         ):
             return await audit.run_audit(
-                reach, None, None, with_resync=resync, accepted=AcceptedAccess(accepted, trustees)
+                reach, None, None, with_resync=resync, accepted_access=AcceptedAccess(accepted, trustees)
             )
 
     async def problems(self) -> list[tuple[Problem, str]]:

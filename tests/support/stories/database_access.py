@@ -28,7 +28,7 @@ async def rotate_now(story, name):
     await story.world.annotate(story.ref(name), ROTATE_NOW, leaked.name(uid))
     await story.turns(4)
     successor, _ = await credential(story, name)
-    assert successor.generation > successor.revoked == leaked.generation
+    assert successor.generation > successor.revoked_generation == leaked.generation
     return successor.caveat
 
 

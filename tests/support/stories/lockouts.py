@@ -62,5 +62,5 @@ class LockedOut:
             lease = await story.admin.patch(LEASE, story.plane, request.name, request.lease())
         else:
             lease = await story.admin.create(LEASE, request.lease())
-        self.lockout = Lockout.of(lease)
+        self.lockout = Lockout.from_lease(lease)
         return await self.passes(turns)

@@ -309,7 +309,7 @@ class EditedPlane(ServedPlane):
         assert not self.undeleted & self.keystone.rows.keys(), "a revoked credential was never deleted"
         for ref in self.refs("one"):
             assert ready(await self.world.live(ref)), await reported(self, ref)
-            if REGISTRY[ref.kind].delivers:
+            if REGISTRY[ref.kind].delivers_secret:
                 values = await self.read(f"{ref.name}-credentials", ref.namespace)
                 cloud = clouds_in(values["clouds.yaml"])[self.right["cloud"]]
                 delivered = (cloud["auth"]["auth_url"], cloud["endpoint_type"], values["cacert"])
@@ -329,7 +329,7 @@ class EditedPlane(ServedPlane):
 
     async def _is_locked_out(self) -> bool:
         lockout = await self.revocations.recorded()
-        return lockout is not None and lockout.closed
+        return lockout is not None and lockout.is_closed
 
     async def _is_leaving(self, ref: OrderRef) -> bool:
         """True if an order is deleted on which this one's login depends."""

@@ -46,7 +46,7 @@ class Revocations:
 
     async def recorded(self) -> Lockout | None:
         lease = await self.story.admin.get(LEASE, self._lease.namespace, self._lease.name)
-        return Lockout.of(lease) if lease else None
+        return Lockout.from_lease(lease) if lease else None
 
     async def request(self, *, undo: bool) -> None:
         await asyncio.sleep(0.01)  # a report names its request by the time
@@ -76,7 +76,7 @@ class Revocations:
         following = await run(enforcer.enforce, self._lease)
         self._due = time.monotonic() + (following.seconds or SETTLED_SECONDS)
         lockout = await self.recorded()
-        self.is_active = lockout is not None and not (lockout.undo and lockout.settled)
+        self.is_active = lockout is not None and not (lockout.undo and lockout.is_settled)
         if lockout is not None and lockout.report is not None and lockout.phase is LockoutPhase.TAKEN:
             self.ended |= all(access.done for access in lockout.report.accesses)
 
@@ -115,7 +115,7 @@ class Revocations:
         for turn in range(60):
             lockout = await self.recorded()
             assert lockout is not None
-            if lockout.settled:
+            if lockout.is_settled:
                 return lockout
             # K-ORC may pause for 1000 s. The turns after that are short again, because a probe's answer expires.
             await self.story.turns(1, 1000 if turn % 20 == 19 else 10)

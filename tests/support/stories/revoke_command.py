@@ -33,7 +33,7 @@ async def followed(story, **options):
 
 async def recorded(story):
     leases = (await story.admin.list(LEASE, story.plane, labels=LABELS))["items"]
-    return Lockout.of(leases[0]) if leases else None
+    return Lockout.from_lease(leases[0]) if leases else None
 
 
 async def one_pass(story):
@@ -47,7 +47,7 @@ async def settle(story):
     for _ in range(60):
         lockout = await one_pass(story)
         await story.turns(1, 4)
-        if lockout.settled:
+        if lockout.is_settled:
             return lockout.report
     raise AssertionError(lockout.report)
 

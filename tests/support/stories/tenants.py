@@ -282,7 +282,7 @@ class Tenants(KeystoneStory):
             excused = self.changed or self._excuses(
                 is_disabled and not self.resyncs.is_complete, left_out.UNNOTICED_CHANGE
             )
-            if served and REGISTRY[ref.kind].delivers and not excused:
+            if served and REGISTRY[ref.kind].delivers_secret and not excused:
                 assert auth, f"{ref.name!r} is Ready without a credential"
                 assert self._token(auth), f"{ref.name!r} is Ready, and its credential is refused"
                 if ref.kind == CREDENTIAL:

@@ -196,7 +196,7 @@ async def revoke_once(story, order: OrderRef, watching):
     lease = await story.admin.create(LEASE, request.lease())
     plane = ControlPlane.model_validate(await story.admin.get(CONTROL_PLANE, story.plane, "cp"))
     async with watching():
-        await run(LockoutPassRunner(story.world.steps).run, Lockout.of(lease), [plane])
+        await run(LockoutPassRunner(story.world.steps).run, Lockout.from_lease(lease), [plane])
     await story.admin.delete(LEASE, story.plane, request.name, lease["metadata"]["uid"])
 
 

@@ -42,7 +42,7 @@ class House:
         self,
         orders: Iterable[OrderRef],
         *,
-        of_child: bool = False,
+        from_child: bool = False,
         irrelevant_when_ready: bool = False,
         origin: Hashable | None = None,
         may_wait: bool = False,

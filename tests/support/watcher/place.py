@@ -33,7 +33,7 @@ Object = dict[str, Any]
 T = TypeVar("T")
 NAMESPACE = Kind("", "v1", "namespaces", "Namespace")
 PLANE_NAMESPACE = "openstack"
-RATES = RateLimits(fold=0.2, hold=0, cold=200, first_pause=0.05, longest_pause=0.5)
+RATES = RateLimits(min_interval=0.2, max_child_delay=0, cold_start_per_second=200, first_pause=0.05, longest_pause=0.5)
 
 
 async def admin(stack: Stack, cluster: str = "management") -> Cluster:
@@ -178,8 +178,8 @@ async def watching(
 ) -> AsyncIterator[Engine]:
     """The active replica, after its initial lists."""
     try:
-        async with running(Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=rates, pace=pace)) as engine:
-            await until(lambda: not engine.stale(90))
+        async with running(Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=rates, timings=pace)) as engine:
+            await until(lambda: not engine.describe_stale_streams(90))
             yield engine
     finally:
         await cluster.close()

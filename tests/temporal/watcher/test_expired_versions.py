@@ -36,14 +36,14 @@ async def test_changes_missed_during_an_expired_watch_are_signalled(temporal_env
 
         server.watches += [in_the_gap, refusal(410, "Expired", "too old resource version: 200")]
         async with running(
-            Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=RateLimits(fold=0.05), pace=PACE)
+            Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=RateLimits(min_interval=0.05), timings=PACE)
         ) as engine:
             await until(lambda: len(server.versions) >= 3)
             assert server.listed == 3, "a full list after each 410"
             assert server.versions == ["100", "200", "200"], "never none, never an old one"
             while not await exists(client, x) or await signals(client, y) < 2:
                 await until(lambda: not engine.queue.pending)
-            assert engine.stale(30) == []
+            assert engine.describe_stale_streams(30) == []
         assert (await client.get_workflow_handle(x.workflow_id).describe()).status is WorkflowExecutionStatus.RUNNING
         assert await signals(client, y) == 2, "its start, and that it is gone"
 

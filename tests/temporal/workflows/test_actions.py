@@ -60,7 +60,7 @@ def world_in(state: str) -> FakeWorld:
     if state == "waits-on-target":
         world.find = waiting("K-ORC")
     if state == "collides":
-        probe = Write(act=WriteOperation.CREATE, kind=KORC_PROJECT, name="probe")
+        probe = Write(operation=WriteOperation.CREATE, kind=KORC_PROJECT, name="probe")
         world.find = replace(waiting("taken", reason="ProjectCollision"), writes=(probe,))
     if state == "refused":
         world.find = ClusterError("applying Project", 422, "Invalid", "the name is too long")

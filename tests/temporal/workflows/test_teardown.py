@@ -298,7 +298,7 @@ class Late:
             await self.on_start()
         home: Cluster = self.world.home  # type: ignore[assignment]
         uid = inputs.order.uid
-        guard = WriteGuard(home, KEYSTONE_PROJECT, inputs.ref, uid, deleting=False, begun=time.monotonic())
+        guard = WriteGuard(home, KEYSTONE_PROJECT, inputs.ref, uid, deleting=False, started_at=time.monotonic())
         await guard.check()
         await _through_cancellation(self.stalled)
         try:

@@ -37,7 +37,7 @@ def login_answered_with(status, body):
 
 async def test_keystones_refusal_confirms_the_end_of_a_credential():
     with login_answered_with(401, {"error": {"code": 401, "title": "Unauthorized", "message": "no"}}) as login:
-        assert await login.wait_until_refused(0) is None
+        assert await login.wait_until_rejected(0) is None
 
 
 @pytest.mark.parametrize("status", [401, 404, 503])
@@ -46,4 +46,4 @@ async def test_error_of_a_gateway_confirms_nothing(status):
         login_answered_with(status, {}) as login,
         pytest.raises(CommandError, match=f"could not be confirmed: .* {status}"),
     ):
-        await login.wait_until_refused(0)
+        await login.wait_until_rejected(0)

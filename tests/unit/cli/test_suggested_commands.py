@@ -144,7 +144,7 @@ async def test_kubectl_commands_for_a_target_cluster_get_no_context(cluster):
     order = order_of(KEYSTONE_USER, cluster or "management", {"metadata": {"namespace": "a", "name": "b"}})
     clusters = SimpleNamespace(get=AsyncMock(side_effect=FORBIDDEN))
     with given_options("--context=prod"):
-        (check,) = deletions.force_deleted({("a", cluster): [order]})
+        (check,) = deletions.force_deleted_orders({("a", cluster): [order]})
         hint = await prefixes._existing_namespaces(clusters, None, "pr-*", cluster)
         printed = sanitize_line(check.remedy), check.model_dump()["remedy"], sanitize_line(hint)
     assert [text.count("kubectl --context=prod") for text in printed] == ([0, 0, 0] if cluster else [3, 3, 1])

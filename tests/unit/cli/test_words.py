@@ -239,7 +239,7 @@ def test_ownership_labels_are_parsed_back_into_their_order() -> None:
     assert order_from_labels("MariaDBDatabase", ownership_labels(ref)) is None
     without = {key: value for key, value in ownership_labels(ref).items() if not key.endswith("cluster")}
     assert order_from_labels("KeystoneProject", without) is None
-    assert order_from_labels("KeystoneProject", without, at_home=True) is not None
+    assert order_from_labels("KeystoneProject", without, management_only=True) is not None
 
 
 def test_needed_rights_are_read_from_the_manifests_for_the_given_namespace() -> None:

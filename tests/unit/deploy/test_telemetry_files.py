@@ -57,7 +57,7 @@ def caused_by_tenants() -> set[str]:
 
 def test_reason_that_a_tenant_causes_raises_the_stuck_order_alert_only_on_purpose() -> None:
     # The alert's metric does not count deleted orders.
-    of_deleted_orders = {"Deleting", "SecretInUse", *(reference.hold for reference in REGISTRY.references)}
+    of_deleted_orders = {"Deleting", "SecretInUse", *(reference.blocked_reason for reference in REGISTRY.references)}
     assert caused_by_tenants() - of_deleted_orders - exempt_from_stuck_alert() == {
         "CredentialFailed",  # it also stands for Keystone's refusal, and for a stuck revocation
         "Paused",  # a forgotten pause lets credentials expire

@@ -70,7 +70,7 @@ async def test_leaked_application_credential_is_revoked_without_a_backup(story):
     generation = await rotate_now(story, ref)
     await story.turns(20, 2)
     assert (story._token(leaked), await works(story, ref)) == (None, True)
-    assert (await live(story, ref)).revoked == generation
+    assert (await live(story, ref)).revoked_generation == generation
     assert (await reported(story, ref))[0] == "BackupNotSynced"
 
     secret = await story.admin.get(SECRET, story.tenant, f"{ref.name}-credentials")

@@ -19,7 +19,7 @@ DAY = 86400
 
 async def expiry(story: Tenants, ref: OrderRef) -> Expiry:
     live = await story.world.live(ref)
-    found = expiry_of(REGISTRY[ref.kind], live["spec"], live["status"], deleted=False)
+    found = expiry_of(REGISTRY[ref.kind], live["spec"], live["status"], is_deleted=False)
     assert found is not None
     return found
 
@@ -119,7 +119,7 @@ async def test_service_that_returns_to_a_password_no_longer_reports_an_expiry(st
     await story.turns(20, 1)
     live = await story.world.live(ref)
     assert ready(live)
-    assert expiry_of(REGISTRY[ref.kind], live["spec"], live["status"], deleted=False) is None
+    assert expiry_of(REGISTRY[ref.kind], live["spec"], live["status"], is_deleted=False) is None
 
 
 @story_test

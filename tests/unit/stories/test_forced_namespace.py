@@ -112,7 +112,7 @@ async def test_doctor_reports_a_force_deleted_namespace_once_and_not_as_stuck_de
 
     await force_delete_namespace(story)
     places = await deletions.without_namespace(clusters, REGISTRY, before.orders)
-    (finding,) = deletions.force_deleted(places)
+    (finding,) = deletions.force_deleted_orders(places)
     assert "credentials are still valid" in finding.text
     assert f"kubectl create namespace {story.tenant} &&" in finding.remedy
     assert [check.state.value for check in deletions.check_stuck_deletions(before.orders, 1)] == ["warn"]

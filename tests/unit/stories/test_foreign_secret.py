@@ -23,7 +23,7 @@ CONTROLLER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "theirs", "uid": 
 def test_foreign_secret_is_neither_delivered_to_nor_deleted(kind: str, labelled: bool, owner: dict[str, Any]) -> None:
     marks = REGISTRY[kind].marks(OrderRef.parse(f"{kind}:team-a/f1"), "uid")
     meta = Meta(name="f1-credentials", labels=marks.labels if labelled else {}, owner_references=(owner,))
-    assert (marks.delivered(meta), marks.sweeps("Secret", meta)) == (False, False)
+    assert (marks.owns_delivered_secret(meta), marks.may_sweep("Secret", meta)) == (False, False)
 
 
 def test_secret_owned_by_its_namespace_outlives_the_order() -> None:

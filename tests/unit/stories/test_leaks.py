@@ -22,11 +22,11 @@ async def test_revocation_is_not_confirmed_while_keystone_may_still_have_the_cre
     await story.gateway_answers(gateway)
     await story.turns(10, 2)
     assert leaked_id in story.keystone.rows
-    assert (await live(story, ref)).revoked == 0
+    assert (await live(story, ref)).revoked_generation == 0
     await story.keystone_answers()
     await story.rests()
     assert leaked_id not in story.keystone.rows
-    assert (await live(story, ref)).revoked == leaked
+    assert (await live(story, ref)).revoked_generation == leaked
 
 
 @in_memory(Vhosts)
@@ -38,10 +38,10 @@ async def test_revocation_is_not_confirmed_while_the_broker_is_down(story):
         await story.turns(1, 2)
     await story.is_scaled_down()
     await story.turns(5, 2)
-    assert (await live(story, story.one)).revoked == 0
+    assert (await live(story, story.one)).revoked_generation == 0
     await story.broker_is_back()
     await story.rests()
-    assert (await live(story, story.one)).revoked == leaked
+    assert (await live(story, story.one)).revoked_generation == leaked
     assert await story.child("BrokerUser", leaked) is None
 
 
@@ -53,8 +53,8 @@ async def test_revocation_is_not_confirmed_while_mariadb_is_down(story):
     await story.mariadb_stops()
     leaked = await rotate_now(story, ref)
     await story.turns(3, 2)
-    assert (await live(story, ref)).revoked == 0
+    assert (await live(story, ref)).revoked_generation == 0
     await story.mariadb_answers()
     await story.rests()
-    assert (await live(story, ref)).revoked == leaked
+    assert (await live(story, ref)).revoked_generation == leaked
     assert ready(await story.world.live(ref))

@@ -136,7 +136,7 @@ async def test_revoke_during_an_undo_locks_the_namespace_out_again_and_ends_the_
     assert restoring.phase is LockoutPhase.RESTORING
 
     await command(story)
-    assert (await recorded(story)).closed
+    assert (await recorded(story)).is_closed
     await settle(story)
     assert not await logs_in(story, "user")
     assert await undone(story) == {}
@@ -171,7 +171,7 @@ async def test_lockout_lease_forged_in_the_tenants_namespace_is_ignored(story):
     lockout = await recorded(story)
     forged = lockout.model_copy(update={"undo": True}).lease()
     forged["metadata"]["namespace"] = story.tenant
-    assert Lockout.of(await story.admin.create(LEASE, forged)) is None
+    assert Lockout.from_lease(await story.admin.create(LEASE, forged)) is None
 
 
 @story_test
@@ -229,7 +229,7 @@ async def test_undo_keeps_its_lease_while_the_plane_is_missing(story):
     await one_pass(story)
     await asyncio.sleep(120)
     lockout = await one_pass(story)
-    assert lockout.closed
+    assert lockout.is_closed
     assert "has no ControlPlane" in lockout.report.trouble
 
 

@@ -66,7 +66,9 @@ async def reconcile_until(story, ref, is_done):
 
 async def rotate_until_revoked(story, ref):
     def is_replaced(order):
-        return ready(order) and REGISTRY[ref.kind].credential(order["spec"], order["status"]).revoked >= leaked
+        return (
+            ready(order) and REGISTRY[ref.kind].credential(order["spec"], order["status"]).revoked_generation >= leaked
+        )
 
     leaked = await rotate_now(story, ref, withdraws=False)
     await reconcile_until(story, ref, is_replaced)
@@ -135,7 +137,7 @@ async def test_revoke_does_not_give_up_on_an_order_because_its_own_pass_was_slow
     await connected(story)
     story.engine.latency = 1
     await story.is_revoked()
-    (lockout,) = filter(None, map(Lockout.of, await story.world.leases()))
+    (lockout,) = filter(None, map(Lockout.from_lease, await story.world.leases()))
     assert (story.mariadb.users, lockout.phase) == ({}, LockoutPhase.TAKING)
 
 
@@ -266,7 +268,7 @@ async def test_lockout_guard_extends_its_deadline_only_while_the_cutoff_is_worki
     for _ in range(5):
         await asyncio.sleep(8)
         await run(guard.check)
-    clock.block(guard.left)
+    clock.block(guard.seconds_left)
     with pytest.raises(StepExpired):
         await run(guard.check)
 

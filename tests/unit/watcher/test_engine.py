@@ -138,7 +138,7 @@ async def test_bad_cluster_registration_affects_no_other_and_is_reread_when_corr
                 assert rig.engine.engaged == {"bad": False, "strange": False, "empty": False, "good": True}
                 assert [len(m) < 300 and "is not watched" in m for m in caplog.messages] == [True] * 3
                 assert any("exec" in message for message in caplog.messages)
-                assert rig.engine.stale(30) == []
+                assert rig.engine.describe_stale_streams(30) == []
                 target.objects = [order("t")]
                 await secrets.say("MODIFIED", registration("bad", target.url))
                 await until(lambda: ref("t", cluster="bad") in rig.signaller.signalled)
@@ -201,7 +201,7 @@ async def test_a_cluster_that_is_registered_twice_is_served_as_the_older_registr
         second = registration("another", target.url, created="2026-02-01T00:00:00Z")
         secrets.objects = [second, first]
         async with running(rig.engine):
-            await until(lambda: rig.engine.snapshot().doubles == {("another", "edge-1"): 1})
+            await until(lambda: rig.engine.snapshot().duplicate_orders == {("another", "edge-1"): 1})
             assert [m for m in caplog.messages if "clusters edge-1 and another are the same" in m]
             await until(lambda: old in rig.signaller.signalled)
             await asyncio.sleep(0.2)
@@ -213,7 +213,7 @@ async def test_a_cluster_that_is_registered_twice_is_served_as_the_older_registr
             await secrets.say("DELETED", first)
             await until(lambda: new in rig.signaller.signalled)
             assert rig.signaller.started(new)
-            assert not rig.engine.snapshot().doubles
+            assert not rig.engine.snapshot().duplicate_orders
 
 
 @clock.virtual
@@ -251,7 +251,7 @@ async def test_unchanged_cluster_registration_restarts_no_stream(rig: Rig) -> No
 @clock.virtual
 async def test_health_names_the_stream_that_is_stale(rig: Rig) -> None:
     async with running(rig.engine):
-        await until(lambda: rig.engine.stale(30) == [])
+        await until(lambda: rig.engine.describe_stale_streams(30) == [])
         health = Health(engine=rig.engine, fresh_seconds=0.5)
         assert health.why_not_ready() == []
         projects = rig.server.of("projects")
@@ -287,9 +287,9 @@ async def test_dead_target_cluster_shows_in_a_metric_but_does_not_fail_readiness
     rig.server.of("secrets").objects = [registration("dead", "http://127.0.0.1:9")]
     async with running(rig.engine):
         await until(lambda: rig.engine.engaged.get("dead"))
-        await until(lambda: rig.engine.stale(30) == [])
+        await until(lambda: rig.engine.describe_stale_streams(30) == [])
         await asyncio.sleep(0.5)
-        await until(lambda: rig.engine.stale(0.4) == [])
+        await until(lambda: rig.engine.describe_stale_streams(0.4) == [])
         assert rig.engine.snapshot().stream_ages["dead", "KeystoneProject"] > 0.4
         await rig.server.of("keystoneprojects").say("ADDED", order("near"))
         await until(lambda: ref("near") in rig.signaller.signalled)
@@ -327,7 +327,7 @@ async def test_uninstalled_kinds_do_not_fail_readiness(rig: Rig) -> None:
     rig.server.objects = [order()]
     async with running(rig.engine):
         await until(lambda: rig.signaller.signalled == [ref()])
-        await until(lambda: rig.engine.stale(30) == [])
+        await until(lambda: rig.engine.describe_stale_streams(30) == [])
 
 
 @pytest.mark.row("S21")
@@ -342,7 +342,7 @@ async def test_keystoneservices_are_watched_on_the_management_cluster_even_witho
         async with running(rig.engine):
             await until(lambda: rig.signaller.signalled == [service()])
             assert rig.signaller.started(service())
-            await until(lambda: rig.engine.stale(30) == [] and target.listed)
+            await until(lambda: rig.engine.describe_stale_streams(30) == [] and target.listed)
             await secrets.say("ADDED", secret("images-credentials"))
             await until(lambda: len(rig.signaller.signals) == 2)
             await secrets.say("MODIFIED", secret("theirs"))
@@ -359,7 +359,7 @@ async def test_keystoneservices_are_watched_on_the_management_cluster_even_witho
 @clock.virtual
 async def test_events_resume_after_an_api_server_outage(rig: Rig) -> None:
     async with running(rig.engine):
-        await until(lambda: rig.engine.stale(30) == [])
+        await until(lambda: rig.engine.describe_stale_streams(30) == [])
         servers = [rig.server, *(rig.server.of(p) for p in ("projects", "controlplanes", "secrets"))]
         for server in servers:
             server.always = lambda: web.Response(status=502)

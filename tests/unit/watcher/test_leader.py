@@ -150,7 +150,7 @@ async def test_lease_lists_the_silent_clusters_until_they_recover() -> None:
     leases, silent = Leases(), ["edge-1", "edge-2"]
     replica = Replica(leases, "a")
     replica.leader.silent_clusters = lambda: silent
-    await until(lambda: leases.lease and Installation.of(leases.lease).silent_clusters == "edge-1,edge-2")
+    await until(lambda: leases.lease and Installation.from_lease(leases.lease).silent_clusters == "edge-1,edge-2")
     silent.clear()
-    await until(lambda: Installation.of(leases.lease) == Installation())
+    await until(lambda: Installation.from_lease(leases.lease) == Installation())
     replica.inputs.cancel()

@@ -230,7 +230,7 @@ async def test_run_command_takes_a_watchers_lease_only_with_the_take_over_flag_a
     assert taking.done() == (state != "renewed")
     await end(leading)
     await taking
-    assert Installation.of(leases.lease) == Installation(RUN)
+    assert Installation.from_lease(leases.lease) == Installation(RUN)
 
 
 @pytest.mark.parametrize("after_a_run", [False, True])

@@ -250,12 +250,12 @@ def everything(_: OrderRef) -> bool:
 def test_orphaned_children_are_counted_until_they_are_deleted_or_their_order_exists() -> None:
     house = House()
     orders, children = house.handler(KEYSTONE_PROJECT), house.handler(KORC_PROJECT)
-    orders.listed([order()])
-    children.listed([child("a"), child("b", of=ref("never-there")), child("c", of=ref("far", cluster="edge-1"))])
-    assert children.orphans(lambda of: not of.cluster) == 1, "of orders that nobody listed it is not known"
-    assert children.orphans(everything) == 2
+    orders.on_list_page([order()])
+    children.on_list_page([child("a"), child("b", of=ref("never-there")), child("c", of=ref("far", cluster="edge-1"))])
+    assert children.count_orphans(lambda of: not of.cluster) == 1, "of orders that nobody listed it is not known"
+    assert children.count_orphans(everything) == 2
     orders.on_event("DELETED", order())
-    assert children.orphans(everything) == 3
+    assert children.count_orphans(everything) == 3
     children.on_event("DELETED", child("b", of=ref("never-there")))
     orders.on_event("ADDED", order())
-    assert children.orphans(everything) == 1
+    assert children.count_orphans(everything) == 1

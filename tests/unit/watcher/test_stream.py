@@ -28,7 +28,9 @@ from tests.support.watcher.objects import Object, order
 from watcher.informer.stream import Stream, StreamTimings
 from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
 
-QUICK = StreamTimings(silence=0.5, lived_long=0.3, watch=30, first_pause=0.05, longest_pause=0.2, unserved_pause=0.3)
+QUICK = StreamTimings(
+    idle_timeout=0.5, stable_after=0.3, watch_timeout=30, first_pause=0.05, longest_pause=0.2, unserved_pause=0.3
+)
 
 
 class Ledger:
@@ -38,8 +40,8 @@ class Ledger:
         self.lists: list[list[str]] = []
         self.events: list[tuple[str, str]] = []
 
-    def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
-        if begins:
+    def on_list_page(self, items: Sequence[Object], *, is_first_page: bool = True, is_last_page: bool = True) -> None:
+        if is_first_page:
             self.lists.append([])
         self.lists[-1] += [item["metadata"]["name"] for item in items]
 
@@ -56,7 +58,7 @@ class Rig:
         self.target: Cluster | None = None
 
     def stream(self, pace: StreamTimings = QUICK, cluster: Cluster | None = None) -> Stream:
-        stream = Stream(cluster or self.cluster, KEYSTONE_PROJECT, self.ledger, pace=pace)
+        stream = Stream(cluster or self.cluster, KEYSTONE_PROJECT, self.ledger, timings=pace)
         self.run(stream)
         return stream
 
@@ -188,7 +190,7 @@ async def test_half_open_connection_is_abandoned() -> None:
         port = hole.sockets[0].getsockname()[1]
         ledger = Ledger()
         dead = client(f"http://127.0.0.1:{port}")
-        stream = Stream(cluster, KEYSTONE_PROJECT, ledger, pace=QUICK)
+        stream = Stream(cluster, KEYSTONE_PROJECT, ledger, timings=QUICK)
         watch, cluster.watch = cluster.watch, dead.watch  # type: ignore[method-assign]
         task = asyncio.ensure_future(stream.run())
         await until(lambda: asked and server.listed == 2)
@@ -227,14 +229,14 @@ async def test_deeply_nested_object_is_received(rig: Rig) -> None:
 @clock.virtual
 async def test_listener_exception_does_not_end_the_stream(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     failures = [RecursionError("too deep"), OverflowError("too long")]
-    listed = rig.ledger.listed
+    listed = rig.ledger.on_list_page
 
     def stumble(items: Sequence[Object], **page: bool) -> None:
         if failures:
             raise failures.pop()
         listed(items, **page)
 
-    monkeypatch.setattr(rig.ledger, "listed", stumble)
+    monkeypatch.setattr(rig.ledger, "on_list_page", stumble)
     rig.stream()
     await until(lambda: len(rig.ledger.lists) == 1)
 
@@ -325,7 +327,7 @@ async def test_non_json_response_does_not_end_the_stream(rig: Rig) -> None:
 
 @clock.virtual
 async def test_secrets_come_as_metadata_only(rig: Rig) -> None:
-    rig.run(Stream(rig.cluster, SECRET, rig.ledger, namespace="c5c3-clusters", metadata_only=True, pace=QUICK))
+    rig.run(Stream(rig.cluster, SECRET, rig.ledger, namespace="c5c3-clusters", metadata_only=True, timings=QUICK))
     server = rig.server.of("secrets")
     await until(lambda: server.versions)
     accepts = {what: accept for what, _, accept in server.requests}
@@ -338,7 +340,7 @@ async def test_secrets_come_as_metadata_only(rig: Rig) -> None:
 async def test_deleted_namespace_of_a_target_is_empty_until_it_is_recreated(rig: Rig, caplog, was_watched) -> None:
     rig.target = client(rig.server.url, "edge-1")
     rig.server.objects = [order()]
-    stream = Stream(rig.target, KEYSTONE_PROJECT, rig.ledger, namespace="team-a", pace=QUICK)
+    stream = Stream(rig.target, KEYSTONE_PROJECT, rig.ledger, namespace="team-a", timings=QUICK)
     rig.run(stream)
     if was_watched:
         await until(lambda: rig.server.versions)

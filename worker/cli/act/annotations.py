@@ -96,14 +96,14 @@ class SelectedOrder:
             raise
         return True
 
-    async def request(self, more: Mapping[str, str]) -> bool:
-        """Annotates the order with a request for a reconciliation, and with the annotations in `more`.
+    async def request(self, extra_annotations: Mapping[str, str]) -> bool:
+        """Annotates the order with a request for a reconciliation, and with the annotations in `extra_annotations`.
 
         Returns False, and writes nothing, if the order has changed since it was read.
         """
         stamp = datetime.now(UTC).isoformat().replace("+00:00", "Z")
         handled = self.status.get(LAST_RESYNC)
-        if not await self.annotate({**more, RESYNC_REQUESTED: stamp}):
+        if not await self.annotate({**extra_annotations, RESYNC_REQUESTED: stamp}):
             return False
         self._handled_before = handled
         return True
@@ -138,7 +138,7 @@ class SelectedOrder:
     def keeps_changing(self) -> CommandError:
         return CommandError(f"{self.ref.workflow_id} keeps changing and could not be annotated; try again")
 
-    def unanswered(self, seconds: float) -> str:
+    def timeout_message(self, seconds: float) -> str:
         """Returns the error after a timeout. It names no cause, because a Ready order reports a failed step late."""
         name = self.ref.workflow_id
         fact = f"{name} has not confirmed the request within {seconds:g} s, and the request remains pending"

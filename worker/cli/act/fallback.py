@@ -14,9 +14,9 @@ async def can_replace(clients: CliClients, error: Exception) -> bool:
     return lacks_access and await clients.reaches_temporal()
 
 
-async def is_needed(clients: CliClients, subject: SelectedOrder) -> bool:
+async def is_needed(clients: CliClients, selected_order: SelectedOrder) -> bool:
     """True if the request must go through Temporal, because the order's CRD is too old for requests by annotation.
 
     It is False unless the user has named a Temporal that answers.
     """
-    return clients.names_temporal and await subject.cannot_answer() and await clients.reaches_temporal()
+    return clients.names_temporal and await selected_order.cannot_answer() and await clients.reaches_temporal()

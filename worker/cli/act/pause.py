@@ -34,18 +34,18 @@ class PauseResults(Model):
 
 async def pause(clients: CliClients, *, named: Sequence[OrderName], output: str, paused: bool = True) -> int:
     # Read all orders first, so that nothing changes if a name is mistyped.
-    subjects = [await SelectedOrder.read(clients, OrderRef(**name._asdict())) for name in dict.fromkeys(named)]
+    selected_orders = [await SelectedOrder.read(clients, OrderRef(**name._asdict())) for name in dict.fromkeys(named)]
     changed, unchanged = ("paused", "already paused") if paused else ("unpaused", "was not paused")
     results = []
-    for subject in subjects:
-        result = await _set_paused(subject, paused=paused)
+    for selected_order in selected_orders:
+        result = await _set_paused(selected_order, paused=paused)
         results.append(result)
         if output not in show.DATA:
             print(f"{result.order}: {changed if result.changed else unchanged}", flush=True)
         if paused:
-            _warn_of_expiry(subject)
+            _warn_of_expiry(selected_order)
         else:
-            await _warn_of_paused_plane(clients, *plane_of(subject.raw))
+            await _warn_of_paused_plane(clients, *plane_of(selected_order.raw))
     if output in show.DATA:
         show.print_data(PauseResults(orders=results) if len(named) > 1 else results[0], output)
     return 0
@@ -55,24 +55,24 @@ async def unpause(clients: CliClients, *, named: Sequence[OrderName], output: st
     return await pause(clients, named=named, output=output, paused=False)
 
 
-async def _set_paused(subject: SelectedOrder, *, paused: bool) -> PauseResult:
-    changed = subject.paused != paused
+async def _set_paused(selected_order: SelectedOrder, *, paused: bool) -> PauseResult:
+    changed = selected_order.paused != paused
     for _ in range(ATTEMPTS):
-        if await subject.annotate({PAUSED: "true" if paused else None}):
+        if await selected_order.annotate({PAUSED: "true" if paused else None}):
             break
     else:
-        raise subject.keeps_changing()
-    return PauseResult(order=subject.ref.workflow_id, paused=paused, changed=changed)
+        raise selected_order.keeps_changing()
+    return PauseResult(order=selected_order.ref.workflow_id, paused=paused, changed=changed)
 
 
-def _warn_of_expiry(subject: SelectedOrder) -> None:
-    unpause_command = f"`{subject.suggest('unpause')}`"
-    if subject.kind.resource == CONTROL_PLANE:
+def _warn_of_expiry(selected_order: SelectedOrder) -> None:
+    unpause_command = f"`{selected_order.suggest('unpause')}`"
+    if selected_order.kind.resource == CONTROL_PLANE:
         print_stderr(
             "warning: the orders of a paused ControlPlane are not rotated, so their credentials can expire."
             f" To resume, run {unpause_command}"
         )
-    elif expiry := expiry_of_order(subject.order, subject.kind):
+    elif expiry := expiry_of_order(selected_order.order, selected_order.kind):
         print_stderr(
             f"warning: a paused order is not rotated, and its credential {describe_expiry(expiry.at)}."
             f" To resume, run {unpause_command}"

@@ -56,55 +56,55 @@ async def run(clients: CliClients, *, ref: OrderRef, timeout: float, no_wait: bo
 async def _resync(clients: CliClients, ref: OrderRef, seconds: float | None) -> ResyncResult:
     """Requests a full reconciliation and, if `seconds` is given, waits for its result. Raises CommandError."""
     try:
-        subject = await SelectedOrder.read(clients, ref)
-        if await fallback.is_needed(clients, subject):
+        selected_order = await SelectedOrder.read(clients, ref)
+        if await fallback.is_needed(clients, selected_order):
             return await _resync_via_temporal(clients, ref, seconds)
-        await _request_resync(subject)
+        await _request_resync(selected_order)
     except (BadKubeconfig, ClusterError) as error:
         if not await fallback.can_replace(clients, error):
             raise
         return await _resync_via_temporal(clients, ref, seconds)
     if seconds is None:
         return ResyncResult(order=ref.workflow_id)
-    if await subject.cannot_answer():
+    if await selected_order.cannot_answer():
         print_stderr(f"Cannot wait for the result, because the installed {ref.kind} CRD has no {LAST_RESYNC} field.")
         return ResyncResult(order=ref.workflow_id)
-    asks_keystone = subject.kind.inspection is not None
+    asks_keystone = selected_order.kind.inspection is not None
     try:
         async with timeout_with_progress(
             f"the result. {_ONCE_A_MINUTE}" if asks_keystone else "a worker to respond", seconds
         ):
-            await _wait_for_answer(subject)
+            await _wait_for_answer(selected_order)
     except TimeoutError:
         hint = f". {_ONCE_A_MINUTE}, so the result can take 90 seconds" if asks_keystone else ""
-        raise CommandError(subject.unanswered(seconds) + hint) from None
+        raise CommandError(selected_order.timeout_message(seconds) + hint) from None
     return ResyncResult(
-        order=ref.workflow_id, found=await _with_workflow_details(clients, _describe_from_status(subject))
+        order=ref.workflow_id, found=await _with_workflow_details(clients, _describe_from_status(selected_order))
     )
 
 
-async def _request_resync(subject: SelectedOrder) -> None:
-    ref = subject.ref
-    if not subject.kind.selects(subject.raw):
+async def _request_resync(selected_order: SelectedOrder) -> None:
+    ref = selected_order.ref
+    if not selected_order.kind.selects(selected_order.raw):
         raise CommandError(f"{ref.workflow_id} is managed by another operator")
-    if subject.order.deleting and not subject.order.finalized:
+    if selected_order.order.deleting and not selected_order.order.finalized:
         raise CommandError(f"{ref.workflow_id} is being deleted, and is only waiting for other controllers' finalizers")
     for _ in range(ATTEMPTS):
-        if await subject.request({}) or subject.gone:
+        if await selected_order.request({}) or selected_order.gone:
             return
-    raise subject.keeps_changing()
+    raise selected_order.keeps_changing()
 
 
-async def _wait_for_answer(subject: SelectedOrder) -> None:
-    while not (subject.is_answered or _is_released(subject)):
-        if subject.is_withdrawn:
-            await subject.request({})
-        await subject.poll()
+async def _wait_for_answer(selected_order: SelectedOrder) -> None:
+    while not (selected_order.is_answered or _is_released(selected_order)):
+        if selected_order.is_withdrawn:
+            await selected_order.request({})
+        await selected_order.poll()
 
 
-def _is_released(subject: SelectedOrder) -> bool:
+def _is_released(selected_order: SelectedOrder) -> bool:
     """True if the order is gone, or is being deleted and has lost our finalizer. No worker will answer for it."""
-    return subject.gone or (subject.order.deleting is not None and not subject.order.finalized)
+    return selected_order.gone or (selected_order.order.deleting is not None and not selected_order.order.finalized)
 
 
 async def _resync_via_temporal(clients: CliClients, ref: OrderRef, seconds: float | None) -> ResyncResult:
@@ -139,26 +139,28 @@ async def _once_answered(clients: CliClients, ref: OrderRef, seconds: float) -> 
         ) from None
 
 
-def _describe_from_status(subject: SelectedOrder) -> Described:
+def _describe_from_status(selected_order: SelectedOrder) -> Described:
     """Returns the result of the last reconciliation, as far as the status has it."""
-    order = subject.order
-    phase = ReconcileResult(tearing_down=subject.gone or order.deleting is not None).phase
-    if _is_released(subject):
-        return Described(order=subject.ref.workflow_id, phase=phase, note="Nothing is left to do for this order.")
-    conditions = orders.conditions_of(subject.raw)
+    order = selected_order.order
+    phase = ReconcileResult(tearing_down=selected_order.gone or order.deleting is not None).phase
+    if _is_released(selected_order):
+        return Described(
+            order=selected_order.ref.workflow_id, phase=phase, note="Nothing is left to do for this order."
+        )
+    conditions = orders.conditions_of(selected_order.raw)
     verdicts = tuple(
         Verdict(
             type=condition.type, status=condition.status == "True", reason=condition.reason, message=condition.message
         )
         for condition in conditions
-        if condition.type in subject.kind.condition_types
+        if condition.type in selected_order.kind.condition_types
     )
     note = ""
     ready = find_condition(conditions, READY)
     if ready and ready.status != "True" and not any(verdict.message in ready.message for verdict in verdicts):
         # Show the Ready message too, because it reports something else: a pause, an error or a deletion.
         note = ready.message
-    return Described(order=subject.ref.workflow_id, phase=phase, verdicts=verdicts, ready=order.ready, note=note)
+    return Described(order=selected_order.ref.workflow_id, phase=phase, verdicts=verdicts, ready=order.ready, note=note)
 
 
 async def _with_workflow_details(clients: CliClients, from_status: Described) -> Described:
@@ -182,26 +184,26 @@ async def _with_workflow_details(clients: CliClients, from_status: Described) ->
     return from_status
 
 
-def _print(out: Console, result: ResyncResult) -> None:
+def _print(console: Console, result: ResyncResult) -> None:
     described = result.found
     if described is None:
-        show.paragraph(out, f"{result.order}: reconciliation requested")
+        show.paragraph(console, f"{result.order}: reconciliation requested")
         return
     state = "Ready" if described.ready else "not Ready"
     if described.phase != "serving":
         state = "being deleted"
-    show.paragraph(out, f"{result.order} is {state}")
+    show.paragraph(console, f"{result.order} is {state}")
     rows = [
         _row(verdict.type, verdict.status, f"{verdict.reason}: {verdict.message}") for verdict in described.verdicts
     ]
     if described.note:
         rows.append(_row(READY, False, described.note))
-    show.table(out, rows)
+    show.table(console, rows)
     for left in described.left:
-        show.paragraph(out, f"waiting for {left}")
+        show.paragraph(console, f"waiting for {left}")
     if described.next_look_seconds is not None:
         show.paragraph(
-            out, f"it will be checked again in {described.next_look_seconds:g} s, or when a dependency changes"
+            console, f"it will be checked again in {described.next_look_seconds:g} s, or when a dependency changes"
         )
 
 

@@ -28,12 +28,14 @@ async def signal_resync(clients: CliClients, ref: OrderRef) -> None:
         raise
 
 
-async def update(clients: CliClients, ref: OrderRef, name: str, answer: type[Response], seconds: float) -> Response:
+async def update(
+    clients: CliClients, ref: OrderRef, name: str, result_type: type[Response], seconds: float
+) -> Response:
     client = await clients.temporal()
     handle: Any = client.get_workflow_handle(ref.workflow_id)
     try:
         async with timeout_with_progress("a worker to respond", seconds):
-            result: Response = await handle.execute_update(name, result_type=answer)
+            result: Response = await handle.execute_update(name, result_type=result_type)
             return result
     except (TimeoutError, WorkflowUpdateRPCTimeoutOrCancelledError):
         raise CommandError(await _no_answer_message(client, clients.settings.task_queue, ref, seconds)) from None

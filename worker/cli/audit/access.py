@@ -21,22 +21,25 @@ _DELETE = "If that is not intended, delete it permanently"
 
 
 def findings(
-    plane: ControlPlane, inventory: Inventory, own: Mapping[str, Mapping[str, OwnedChild]], state: KeystoneState
+    plane: ControlPlane,
+    inventory: Inventory,
+    own_resources: Mapping[str, Mapping[str, OwnedChild]],
+    state: KeystoneState,
 ) -> Iterator[AuditFinding]:
     """Yields each role and credential that is missing, not revoked, or granted without an order.
 
-    own  the children of the plane's orders that manage a resource, by noun and Keystone id
+    own_resources  the children of the plane's orders that manage a resource, by resource type and Keystone id
     """
-    granted = {Grant.of(row) for row in state.grants}
+    actual_grants = {Grant.of(row) for row in state.grants}
     children = inventory.of_plane(plane)
-    yield from _check_ordered_roles(children, granted, inventory, state)
+    yield from _check_ordered_roles(children, actual_grants, inventory, state)
     yield from _check_ordered_credentials(children, inventory, state)
-    mistaken = _conflicting_inherited_grants(plane, inventory, granted)
+    mistaken = _conflicting_inherited_grants(plane, inventory, actual_grants)
     yield from (_inherited_grant_finding(owned, grant, state) for grant, owned in mistaken.items())
-    for grant in granted - ordered_grants(inventory.children) - mistaken.keys():
-        if grant.role_id not in state.accepted:
-            yield from _check_unexpected_role(grant, own, state)
-    yield from _check_unexpected_access(own["user"], inventory.children, state)
+    for grant in actual_grants - ordered_grants(inventory.children) - mistaken.keys():
+        if grant.role_id not in state.accepted_role_ids:
+            yield from _check_unexpected_role(grant, own_resources, state)
+    yield from _check_unexpected_access(own_resources["user"], inventory.children, state)
 
 
 def ordered_grants(children: Sequence[OwnedChild]) -> set[Grant]:
@@ -45,16 +48,18 @@ def ordered_grants(children: Sequence[OwnedChild]) -> set[Grant]:
     return {_grant_of(owned) for owned in assignments if not owned.child.spec.get("import")}
 
 
-def users_of(some: Sequence[OwnedChild], children: Sequence[OwnedChild]) -> set[str]:
-    """Returns the Keystone ids of the users that the children in `some` concern.
+def users_of(owned_children: Sequence[OwnedChild], children: Sequence[OwnedChild]) -> set[str]:
+    """Returns the Keystone ids of the users that the children in `owned_children` concern.
 
     A User concerns itself, and an ApplicationCredential concerns the user who owns it.
 
     children  all children, in which the user of a credential is looked up
     """
     ids = _keystone_ids(children)
-    users = {owned.child.status.id for owned in some if owned.child.kind == kinds.KORC_USER}
-    return users | {_user_of(owned, ids) for owned in some if owned.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
+    users = {owned.child.status.id for owned in owned_children if owned.child.kind == kinds.KORC_USER}
+    return users | {
+        _user_of(owned, ids) for owned in owned_children if owned.child.kind == kinds.KORC_APPLICATION_CREDENTIAL
+    }
 
 
 def not_revoked_finding(owned: OwnedChild, text: str, remedy: str) -> AuditFinding:
@@ -97,19 +102,19 @@ def _role_command(verb: str, grant: Grant) -> str:
 
 
 def _check_ordered_roles(
-    children: Sequence[OwnedChild], granted: set[Grant], inventory: Inventory, state: KeystoneState
+    children: Sequence[OwnedChild], actual_grants: set[Grant], inventory: Inventory, state: KeystoneState
 ) -> Iterator[AuditFinding]:
     for owned in children:
         if owned.child.kind != kinds.KORC_ROLE_ASSIGNMENT or owned.child.spec.get("import"):
             continue
         grant = _grant_of(owned)
         if lockout := inventory.lockout_of(owned.order):
-            if grant in granted and not lockout.undo:
+            if grant in actual_grants and not lockout.undo:
                 text = f"{_describe_actor(grant, state)} has {_describe_role_and_scope(grant, state)}"
                 yield not_revoked_finding(owned, text, _role_command("remove", grant))
             continue
         # Do not report a grant that K-ORC is still working on, because the order's status already shows that.
-        if grant in granted or not korc.up_to_date(owned.child):
+        if grant in actual_grants or not korc.is_up_to_date(owned.child):
             continue
         lost_user = grant.actor == "user" and grant.actor_id not in state.rows["user"]
         if lost_user or grant.scope_id not in state.rows["project"]:
@@ -151,7 +156,7 @@ def _check_ordered_credentials(
 
 
 def _conflicting_inherited_grants(
-    plane: ControlPlane, inventory: Inventory, granted: set[Grant]
+    plane: ControlPlane, inventory: Inventory, actual_grants: set[Grant]
 ) -> dict[Grant, OwnedChild]:
     """Returns the inherited grants that have the role, actor and project of an ordered one, each with that child.
 
@@ -176,7 +181,7 @@ def _conflicting_inherited_grants(
             scope_id=ids.get((kinds.KORC_PROJECT, declared.get("projectRef", "")), ""),
             inherited=True,
         )
-        if grant in granted:
+        if grant in actual_grants:
             mistaken[grant] = owned
     return mistaken
 
@@ -193,10 +198,10 @@ def _inherited_grant_finding(owned: OwnedChild, grant: Grant, state: KeystoneSta
 
 
 def _check_unexpected_role(
-    grant: Grant, own: Mapping[str, Mapping[str, OwnedChild]], state: KeystoneState
+    grant: Grant, own_resources: Mapping[str, Mapping[str, OwnedChild]], state: KeystoneState
 ) -> Iterator[AuditFinding]:
     """Reports a grant that no order has asked for, but only if an order has made its user or its project."""
-    owned = own["user"].get(grant.actor_id) or own["project"].get(grant.scope_id)
+    owned = own_resources["user"].get(grant.actor_id) or own_resources["project"].get(grant.scope_id)
     # Also skip grants on a deleted project, which Keystone may still list.
     if owned is None or state.is_gone(grant.scope, grant.scope_id):
         return

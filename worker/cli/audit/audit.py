@@ -51,8 +51,8 @@ async def run(
     accepted_trustees: Sequence[str] = (),
     output: str,
 ) -> int:
-    accepted = AcceptedAccess(accepted_roles, accepted_trustees)
-    result = await run_audit(clients, plane, os_cloud, with_resync=with_resync, accepted=accepted)
+    accepted_access = AcceptedAccess(accepted_roles, accepted_trustees)
+    result = await run_audit(clients, plane, os_cloud, with_resync=with_resync, accepted_access=accepted_access)
     if output in show.DATA:
         failure = "\n".join(result.errors) or f"the audit has {_format_count(len(result.findings), 'finding')}"
         show.print_data(result, output, "" if result.clean else failure)
@@ -67,7 +67,7 @@ async def run_audit(
     os_cloud: str | None,
     *,
     with_resync: bool = False,
-    accepted: AcceptedAccess | None = None,
+    accepted_access: AcceptedAccess | None = None,
 ) -> AuditReport:
     """Compares Keystone and OpenBao with the orders, and returns the differences.
 
@@ -79,7 +79,7 @@ async def run_audit(
     registry = DeclaredKinds(*(kind for kind in clients.registry if kind.removal))
     shared_types = clients.settings.shared_types
     audit = _Audit(
-        clusters, registry, plane, cloud, shared_types, accepted or AcceptedAccess(), *clients.cluster_options
+        clusters, registry, plane, cloud, shared_types, accepted_access or AcceptedAccess(), *clients.cluster_options
     )
     try:
         inventory, results = await audit.run()
@@ -91,7 +91,7 @@ async def run_audit(
         )
 
     findings = {finding for result in results.values() for finding in result.findings}
-    errors = [failure.sentence for failure in inventory.unread]
+    errors = [failure.sentence for failure in inventory.failed_lists]
     errors += [error for result in results.values() for error in result.errors]
     resynced: list[str] = []
     if with_resync:
@@ -156,7 +156,7 @@ class _Audit:
     def _comparisons(
         self, inventory: Inventory, suspects: Collection[str] | None
     ) -> dict[str, Callable[[], Awaitable[ComparisonResult]]]:
-        planes = _select_planes(inventory.planes, self.plane, one=self.cloud is not None)
+        planes = _select_planes(inventory.planes, self.plane, single_plane=self.cloud is not None)
         # Audit one ControlPlane at a time, because several may share the same Keystone.
         in_turn = asyncio.Lock()
 
@@ -181,7 +181,7 @@ class _Audit:
         existing = {ref_in_labels(ref) for ref in inventory.refs.values()} | {order.ref for order in inventory.orders}
         searched = await leftovers.search(self.clusters, self.registry, existing)
         findings = list(_find_orders_without_children(inventory, planes, self.registry))
-        for check in searched.left:
+        for check in searched.findings:
             if check.state is CheckState.FAIL:
                 findings.append(AuditFinding(problem=Problem.LEFT_OVER, text=check.text, remedy=check.remedy))
         return ComparisonResult(findings=findings, errors=[*searched.forbidden, *searched.failed])
@@ -190,7 +190,7 @@ class _Audit:
         bao = openbao.client()
         if bao is None:
             return ComparisonResult(skipped=["OpenBao was not audited: set BAO_ADDR and BAO_TOKEN"])
-        if inventory.unread:
+        if inventory.failed_lists:
             # Skip OpenBao, because the role and the backup of an unread order would be reported as orphaned.
             return ComparisonResult(errors=["OpenBao was not audited, because some orders could not be read"])
         return await openbao.audit_openbao(bao, self.clusters.management, planes, inventory, self.registry)
@@ -205,9 +205,9 @@ class _Audit:
     async def _audit_keystone(
         self, plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None
     ) -> ComparisonResult:
-        wanted = compare.resources_to_read(plane, inventory, suspects, self.accepted)
+        to_read = compare.resources_to_read(plane, inventory, suspects, self.accepted)
         if self.cloud is None and gates.check_admin_credential(plane):
-            if any(wanted.ids.values()):
+            if any(to_read.ids.values()):
                 raise CommandError(
                     "Keystone was not audited, because the admin credential is not ready: pass one with --os-cloud"
                 )
@@ -219,10 +219,10 @@ class _Audit:
             plane = probed_login.with_verified_credential(plane, record)
 
         if self.cloud is not None:
-            state = await asyncio.to_thread(keystone.read, self.cloud, wanted, plane.keystone_id)
+            state = await asyncio.to_thread(keystone.read, self.cloud, to_read, plane.keystone_id)
         else:
-            async with stored_credential.korcs_cloud(management, plane) as korcs:
-                state = await asyncio.to_thread(keystone.read, korcs, wanted, plane.keystone_id)
+            async with stored_credential.korc_admin_cloud(management, plane) as korcs:
+                state = await asyncio.to_thread(keystone.read, korcs, to_read, plane.keystone_id)
         differences = list(compare.findings(plane, inventory, state, self.shared_types))
         return ComparisonResult(
             findings=[difference for difference in differences if not difference.is_note],
@@ -244,12 +244,12 @@ async def _run_all(comparisons: dict[str, Callable[[], Awaitable[ComparisonResul
     return dict(zip(comparisons, await asyncio.gather(*map(run, comparisons.values())), strict=True))
 
 
-def _select_planes(planes: list[ControlPlane], wanted: str | None, *, one: bool) -> list[ControlPlane]:
+def _select_planes(planes: list[ControlPlane], wanted: str | None, *, single_plane: bool) -> list[ControlPlane]:
     selected = [plane for plane in planes if wanted in (None, plane.key, plane.metadata.name)]
     known = ", ".join(plane.key for plane in planes) or "none"
     if wanted and not selected:
         raise CommandError(f"there is no ControlPlane {wanted}. Available: {known}")
-    if one and len(selected) > 1:
+    if single_plane and len(selected) > 1:
         raise CommandError(f"--os-cloud applies to a single ControlPlane: add --plane with one of {known}", 2)
     return selected
 
@@ -267,7 +267,7 @@ def _find_orders_without_children(
     for order in inventory.orders:
         if order.uid in with_children or order.control_plane not in keys or not inventory.is_serving(order):
             continue
-        if any(children.resource.group == KORC_GROUP for children in registry[order.kind].children):
+        if any(declaration.resource.group == KORC_GROUP for declaration in registry[order.kind].children):
             yield AuditFinding(
                 problem=Problem.MISSING,
                 order=order.ref.workflow_id,
@@ -276,26 +276,26 @@ def _find_orders_without_children(
             )
 
 
-def _print_report(out: Console, result: AuditReport) -> None:
+def _print_report(console: Console, result: AuditReport) -> None:
     """Prints two lines for each note and finding. They are not wrapped, so that they can be searched and copied."""
     for finding in (*result.notes, *result.findings):
         label = "note" if finding.is_note else finding.problem.value
         text = f"{finding.order}: {finding.text}" if finding.order else finding.text
-        out.print(show.styled(f"{label}:", "bold"), show.styled(text))
-        out.print(show.styled(f"-> {finding.remedy}"))
+        console.print(show.styled(f"{label}:", "bold"), show.styled(text))
+        console.print(show.styled(f"-> {finding.remedy}"))
     for order in result.resynced:
-        out.print(show.styled(f"{order}: resync requested"))
+        console.print(show.styled(f"{order}: resync requested"))
     for line in (*(f"error: {error}" for error in result.errors), *result.skipped):
         print_stderr(line)
     findings = _format_count(len(result.findings), "finding")
     orders = _format_count(result.orders, "order")
     if not result.complete:
-        out.print(f"incomplete: {findings} so far for {orders}")
+        console.print(f"incomplete: {findings} so far for {orders}")
     elif result.findings:
-        out.print(f"{findings} for {orders}")
+        console.print(f"{findings} for {orders}")
     else:
-        out.print(f"no findings for {orders}")
+        console.print(f"no findings for {orders}")
 
 
-def _format_count(number: int, noun: str) -> str:
-    return f"1 {noun}" if number == 1 else f"{number} {noun}s"
+def _format_count(number: int, resource_type: str) -> str:
+    return f"1 {resource_type}" if number == 1 else f"{number} {resource_type}s"

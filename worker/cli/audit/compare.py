@@ -44,11 +44,11 @@ _ELSEWHERE = (
 )
 
 Resources = dict[str, dict[str, OwnedChild]]
-"""Managed children, by noun and Keystone id."""
+"""Managed children, by resource type and Keystone id."""
 
 
 def resources(children: Sequence[OwnedChild]) -> Resources:
-    by_noun: Resources = {noun: {} for noun in NOUNS}
+    by_noun: Resources = {resource_type: {} for resource_type in NOUNS}
     for owned in children:
         if owned.child.kind in _NOUN_OF and owned.child.status.id and not owned.child.spec.get("import"):
             by_noun[_NOUN_OF[owned.child.kind]][owned.child.status.id] = owned
@@ -56,27 +56,29 @@ def resources(children: Sequence[OwnedChild]) -> Resources:
 
 
 def resources_to_read(
-    plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None, accepted: AcceptedAccess
+    plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None, accepted_access: AcceptedAccess
 ) -> ResourcesToRead:
     """Returns what has to be read from the plane's Keystone.
 
     suspects  in the second pass, the workflow ids with a finding. Only their users' groups and credentials are read
     """
     children = inventory.of_plane(plane)
-    own = resources(children)
-    users = set(own["user"])
+    own_resources = resources(children)
+    users = set(own_resources["user"])
     if suspects is not None:
         users &= access.users_of([owned for owned in children if owned.ref.workflow_id in suspects], children)
-    ids = {noun: set(by_id) for noun, by_id in own.items()}
+    ids = {resource_type: set(by_id) for resource_type, by_id in own_resources.items()}
     imported = {owned.child.status.id for owned in imports.projects(children)}
     ids["project"] |= imported
     return ResourcesToRead(
         ids=ids,
-        existing=imported - own["project"].keys(),
-        named={(noun, owned.child.status.id) for noun, owned in imports.imports_by_name(children)},
+        imported_project_ids=imported - own_resources["project"].keys(),
+        found_by_name={
+            (resource_type, owned.child.status.id) for resource_type, owned in imports.imports_by_name(children)
+        },
         grants=access.ordered_grants(inventory.children),
         users=users,
-        accepted=accepted,
+        accepted_access=accepted_access,
     )
 
 
@@ -88,41 +90,47 @@ def findings(
     shared_types  the service types that a catalog entry may share with others
     """
     children = inventory.of_plane(plane)
-    own = resources(children)
-    of_all_planes = resources(inventory.children)
-    needed = [(noun, owned) for noun, by_id in own.items() for owned in by_id.values()]
-    needed += [("project", owned) for owned in imports.projects(children)]
-    caution = _ELSEWHERE if _lacks_everything(needed, state) else ""
-    gone = [(noun, owned) for noun, owned in needed if owned.child.status.id not in state.rows[noun]]
-    without_project = {owned.ref for noun, owned in gone if noun == "project"}
-    for noun, owned in needed:
-        row = state.rows[noun].get(owned.child.status.id)
+    own_resources = resources(children)
+    all_resources = resources(inventory.children)
+    needed_children = [
+        (resource_type, owned) for resource_type, by_id in own_resources.items() for owned in by_id.values()
+    ]
+    needed_children += [("project", owned) for owned in imports.projects(children)]
+    caution = _ELSEWHERE if _lacks_everything(needed_children, state) else ""
+    gone = [
+        (resource_type, owned)
+        for resource_type, owned in needed_children
+        if owned.child.status.id not in state.rows[resource_type]
+    ]
+    without_project = {owned.ref for resource_type, owned in gone if resource_type == "project"}
+    for resource_type, owned in needed_children:
+        row = state.rows[resource_type].get(owned.child.status.id)
         if row is None:
             remedy = _advice_to_recreate(owned, project_is_gone=owned.ref in without_project)
-            yield from _report_missing(noun, owned, state, caution + remedy)
+            yield from _report_missing(resource_type, owned, state, caution + remedy)
             continue
-        yield from _check_enabled_state(noun, owned, row, plane, inventory)
+        yield from _check_enabled_state(resource_type, owned, row, plane, inventory)
         if imports.is_existing_project(owned):
             yield from imports.moved_project(plane, owned, row, state)
         else:
-            yield from _check_changed_fields(noun, owned, row)
+            yield from _check_changed_fields(resource_type, owned, row)
     yield from imports.find_renamed(children, state)
-    yield from access.findings(plane, inventory, own, state)
-    yield from _check_endpoints(plane, own, of_all_planes, state)
-    yield from _services_of_the_same_type(own, of_all_planes, state, shared_types)
-    yield from _find_leftovers(of_all_planes, state)
-    yield from _projects_without_order(inventory, of_all_planes, state)
+    yield from access.findings(plane, inventory, own_resources, state)
+    yield from _check_endpoints(plane, own_resources, all_resources, state)
+    yield from _services_of_the_same_type(own_resources, all_resources, state, shared_types)
+    yield from _find_leftovers(all_resources, state)
+    yield from _projects_without_order(inventory, all_resources, state)
 
 
-def _lacks_everything(needed: Sequence[tuple[str, OwnedChild]], state: KeystoneState) -> bool:
+def _lacks_everything(needed_children: Sequence[tuple[str, OwnedChild]], state: KeystoneState) -> bool:
     """True if Keystone has none of the plane's resources. That suggests that the wrong Keystone was read."""
-    return not any(owned.child.status.id in state.rows[noun] for noun, owned in needed)
+    return not any(owned.child.status.id in state.rows[resource_type] for resource_type, owned in needed_children)
 
 
-def _describe_resource(noun: str, owned: OwnedChild) -> str:
+def _describe_resource(resource_type: str, owned: OwnedChild) -> str:
     declared = _declared_fields(owned)
     name = declared.get("interface") or declared.get("name") or adoption.name_of(owned.child)
-    return f"{noun} {name!r} ({owned.child.status.id})"
+    return f"{resource_type} {name!r} ({owned.child.status.id})"
 
 
 def _declared_fields(owned: OwnedChild) -> Row:
@@ -157,40 +165,42 @@ def _advice_to_unregister(service: OwnedChild) -> str:
     return f"delete {service.ref.workflow_id}"
 
 
-def _report_missing(noun: str, owned: OwnedChild, state: KeystoneState, if_missing: str) -> Iterator[AuditFinding]:
-    text = f"{_describe_resource(noun, owned)} is not in Keystone"
+def _report_missing(
+    resource_type: str, owned: OwnedChild, state: KeystoneState, if_missing: str
+) -> Iterator[AuditFinding]:
+    text = f"{_describe_resource(resource_type, owned)} is not in Keystone"
     if imports.is_existing_project(owned):
         if_missing += " If you recreate the project, it gets a new ID, so allow it again in the ControlPlane."
-    if noun != "endpoint":
+    if resource_type != "endpoint":
         yield owned.finding(Problem.MISSING, text, if_missing, confirmable=True)
     elif owned.child.status.resource.get("serviceID") in state.rows["service"]:
         # Report a missing endpoint only if its service exists, because a missing service has its own finding.
         yield owned.finding(Problem.MISSING, text, command_to_recreate(owned.child), confirmable=True)
 
 
-def _is_locked_out(noun: str, owned: OwnedChild, plane: ControlPlane, lockout: Lockout) -> bool:
+def _is_locked_out(resource_type: str, owned: OwnedChild, plane: ControlPlane, lockout: Lockout) -> bool:
     """True if the lockout of the order's namespace disables this resource."""
-    if noun != "project":
-        return noun in ("user", "endpoint")
+    if resource_type != "project":
+        return resource_type in ("user", "endpoint")
     is_admin_project = keystone_name_key(adoption.name_of(owned.child)) == keystone_name_key(plane.admin_project)
     return lockout.covers_projects and is_created_by_order(owned.child) and not is_admin_project
 
 
 def _check_enabled_state(
-    noun: str, owned: OwnedChild, row: Row, plane: ControlPlane, inventory: Inventory
+    resource_type: str, owned: OwnedChild, row: Row, plane: ControlPlane, inventory: Inventory
 ) -> Iterator[AuditFinding]:
     enabled = row.get("enabled", True)
     lockout = inventory.lockout_of(owned.order)
-    if lockout is not None and _is_locked_out(noun, owned, plane, lockout):
+    if lockout is not None and _is_locked_out(resource_type, owned, plane, lockout):
         if enabled and not lockout.undo:
-            remedy = f"openstack {noun} set --disable {owned.child.status.id}"
-            yield access.not_revoked_finding(owned, f"{_describe_resource(noun, owned)} is enabled", remedy)
+            remedy = f"openstack {resource_type} set --disable {owned.child.status.id}"
+            yield access.not_revoked_finding(owned, f"{_describe_resource(resource_type, owned)} is enabled", remedy)
         return
     # Do not report a project that `revoke` disabled, even if it did so for another namespace that shares the project.
     if enabled or inventory.is_disabled_by_lockout(row["id"]):
         return
-    text = f"{_describe_resource(noun, owned)} is disabled"
-    command = f"openstack {noun} set --enable {owned.child.status.id}"
+    text = f"{_describe_resource(resource_type, owned)} is disabled"
+    command = f"openstack {resource_type} set --enable {owned.child.status.id}"
     if adoption.declares_disabled(owned.child):
         change = quote('{"spec":{"resource":{"enabled":true}}}')
         text += " in both Keystone and its K-ORC object"
@@ -198,8 +208,8 @@ def _check_enabled_state(
     yield owned.finding(Problem.DISABLED, text, f"If that is not intended: {command}", confirmable=True)
 
 
-def _check_changed_fields(noun: str, owned: OwnedChild, row: Row) -> Iterator[AuditFinding]:
-    if not korc.up_to_date(owned.child):
+def _check_changed_fields(resource_type: str, owned: OwnedChild, row: Row) -> Iterator[AuditFinding]:
+    if not korc.is_up_to_date(owned.child):
         # Skip the comparison while K-ORC is still applying a change, because the order's status already shows that.
         return
     expected = record.expected_values(owned.child, region="")
@@ -209,14 +219,14 @@ def _check_changed_fields(noun: str, owned: OwnedChild, row: Row) -> Iterator[Au
         actual = row.get(_KEYSTONE_FIELDS.get(field, field))
         if str(actual or "").strip() != value.strip():
             option = messages.OPTIONS.get(field, field)
-            text = f"{_describe_resource(noun, owned)} now has the {option} {actual!r}"
-            remedy = f"openstack {noun} set --{option}={quote(value)} {owned.child.status.id}"
+            text = f"{_describe_resource(resource_type, owned)} now has the {option} {actual!r}"
+            remedy = f"openstack {resource_type} set --{option}={quote(value)} {owned.child.status.id}"
             problem = Problem.RENAMED if field == "name" else Problem.CHANGED
             yield owned.finding(problem, text, remedy, confirmable=True)
 
 
 def _check_endpoints(
-    plane: ControlPlane, own: Resources, of_all_planes: Resources, state: KeystoneState
+    plane: ControlPlane, own_resources: Resources, all_resources: Resources, state: KeystoneState
 ) -> Iterator[AuditFinding]:
     """Reports ordered endpoints outside the plane's region, and unordered endpoints of ordered services."""
     in_region = {
@@ -226,8 +236,8 @@ def _check_endpoints(
     }
     for id_, row in state.rows["endpoint"].items():
         region = row.get("region_id")
-        endpoint = own["endpoint"].get(id_)
-        service = own["service"].get(row["service_id"])
+        endpoint = own_resources["endpoint"].get(id_)
+        service = own_resources["service"].get(row["service_id"])
         if endpoint and row.get("enabled", True) and (row["service_id"], row["interface"]) not in in_region:
             place = f"is in the region {region!r}" if region else "has no region"
             subject = _describe_resource("endpoint", endpoint)
@@ -239,14 +249,14 @@ def _check_endpoints(
                 # The endpoint declares no region, which K-ORC 2.6 cannot set, so report only a note.
                 yield endpoint.note(Problem.OUTSIDE_REGION, text, remedy)
         # Ignore endpoints in other regions, because administrators commonly add those manually.
-        if service and id_ not in of_all_planes["endpoint"] and region in (None, plane.region):
+        if service and id_ not in all_resources["endpoint"] and region in (None, plane.region):
             text = f"service {adoption.name_of(service.child)!r} has the {row['interface']} endpoint {row['url']!r}"
             remedy = f"If that is not intended: openstack endpoint delete {id_}"
             yield service.finding(Problem.UNORDERED, text, remedy)
 
 
 def _services_of_the_same_type(
-    own: Resources, of_all_planes: Resources, state: KeystoneState, shared_types: Collection[str]
+    own_resources: Resources, all_resources: Resources, state: KeystoneState, shared_types: Collection[str]
 ) -> Iterator[AuditFinding]:
     """Reports each other service in the catalog that has the same type as an ordered service.
 
@@ -254,7 +264,7 @@ def _services_of_the_same_type(
     """
     types = ServiceTypes()
     in_catalog = {id_: row for id_, row in state.rows["service"].items() if row.get("enabled", True)}
-    for id_, owned in own["service"].items():
+    for id_, owned in own_resources["service"].items():
         if id_ not in in_catalog:
             continue
         type_ = in_catalog[id_]["type"]
@@ -266,31 +276,31 @@ def _services_of_the_same_type(
             if other_id == id_ or row["type"] not in names or name.startswith(adoption.INTERIM):
                 continue
             text = f"clients that look up {type_!r} may get service {name!r} ({other_id}) of type {row['type']!r}"
-            if other := of_all_planes["service"].get(other_id):
+            if other := all_resources["service"].get(other_id):
                 remedy = f"If that is not intended: {_advice_to_unregister(owned)}, or {_advice_to_unregister(other)}"
             else:
                 remedy = f"If that is not intended: openstack service set --disable {other_id}"
             yield owned.finding(Problem.SAME_TYPE, text, remedy)
 
 
-def _find_leftovers(of_all_planes: Resources, state: KeystoneState) -> Iterator[AuditFinding]:
+def _find_leftovers(all_resources: Resources, state: KeystoneState) -> Iterator[AuditFinding]:
     """Reports users and services that have an interim name, and no order."""
-    for noun in ("user", "service"):
-        for id_, row in state.rows[noun].items():
+    for resource_type in ("user", "service"):
+        for id_, row in state.rows[resource_type].items():
             name = row.get("name") or ""
-            if name.startswith(adoption.INTERIM) and id_ not in of_all_planes[noun]:
+            if name.startswith(adoption.INTERIM) and id_ not in all_resources[resource_type]:
                 yield AuditFinding(
                     problem=Problem.LEFT_OVER,
-                    text=f"{noun} {name!r} ({id_}) was created for an order, but no order manages it now",
-                    remedy=f"Unless it belongs to another management cluster: openstack {noun} delete {id_}",
+                    text=f"{resource_type} {name!r} ({id_}) was created for an order, but no order manages it now",
+                    remedy=f"Unless it belongs to another management cluster: openstack {resource_type} delete {id_}",
                 )
 
 
 def _projects_without_order(
-    inventory: Inventory, of_all_planes: Resources, state: KeystoneState
+    inventory: Inventory, all_resources: Resources, state: KeystoneState
 ) -> Iterator[AuditFinding]:
     """Yields a note for each project with an order's tag that no order manages or imports. It may be retained."""
-    used = of_all_planes["project"].keys() | {owned.child.status.id for owned in imports.projects(inventory.children)}
+    used = all_resources["project"].keys() | {owned.child.status.id for owned in imports.projects(inventory.children)}
     for id_, row in state.rows["project"].items():
         tags = [tag for tag in row.get("tags") or () if adoption.is_order_tag(tag)]
         if not tags or id_ in used:

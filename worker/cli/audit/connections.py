@@ -59,7 +59,7 @@ def access_options(kubeconfig: Path | None, context: str | None, openbao_namespa
 
 
 async def audit_connections(
-    bao: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], access: str
+    client: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], access: str
 ) -> ComparisonResult:
     """Returns one note for each plane with outdated connections. `access` is the result of `access_options`."""
     result = ComparisonResult()
@@ -68,7 +68,7 @@ async def audit_connections(
             continue
         try:
             default = await _without_options(management, plane)
-            stored = await asyncio.to_thread(_read_connections, bao, list(default.connections("")))
+            stored = await asyncio.to_thread(_read_connections, client, list(default.connections("")))
         except Exception as error:
             reason = str(error) if isinstance(error, InvalidSetup) else describe_error(error)
             result.skipped.append(f"ControlPlane {plane.key}: OpenBao's database connections were skipped: {reason}")
@@ -95,7 +95,7 @@ async def _without_options(management: Cluster, plane: ControlPlane) -> Database
     return build_database_tenant(plane, mariadb.get("spec") or {}, ca_secret)
 
 
-def _read_connections(bao: hvac.Client, names: Sequence[str]) -> Stored:
+def _read_connections(client: hvac.Client, names: Sequence[str]) -> Stored:
     """Reads the connections that exist.
 
     Raises CommandError if one is unreadable, because the command needs all of them.
@@ -104,9 +104,9 @@ def _read_connections(bao: hvac.Client, names: Sequence[str]) -> Stored:
     for name in names:
         path = f"{ENGINE}/config/{name}"
         try:
-            response = bao.read(path)
+            response = client.read(path)
             if isinstance(response, dict):
-                stored[name] = Connection.of_response(response["data"])
+                stored[name] = Connection.from_response(response["data"])
         except Forbidden:
             raise CommandError(
                 f"the token is not allowed to read {path}. See the policy in docs/how-to/audit.md"
@@ -118,18 +118,18 @@ def _read_connections(bao: hvac.Client, names: Sequence[str]) -> Stored:
     return stored
 
 
-def _with_stored_addresses(default: DatabaseTenant, stored: Stored, mariadb: str) -> DatabaseTenant:
+def _with_stored_addresses(default: DatabaseTenant, stored_connections: Stored, mariadb: str) -> DatabaseTenant:
     """Returns what the setup would write with the address options of its last run."""
     address = default.address
-    if default.name in stored:
+    if default.name in stored_connections:
         services = [f"{name}.{default.keystone_namespace}.svc" for name in (mariadb, f"{mariadb}-primary")]
-        address = _updated_address(stored[default.name].address, default.address, services)
+        address = _updated_address(stored_connections[default.name].address, default.address, services)
 
     pairs = list(zip(default.server_connections(""), default.servers, strict=True))
     known = {
-        name: _updated_address(stored[name].address, server.address, [server.host])
+        name: _updated_address(stored_connections[name].address, server.address, [server.host])
         for name, server in pairs
-        if name in stored
+        if name in stored_connections
     }
     # If OpenBao needs other addresses for this MariaDB, it probably cannot resolve the name of a new pod either.
     if known:
@@ -158,25 +158,25 @@ def _updated_address(stored: str, current: str, cluster_names: Sequence[str]) ->
     return stored
 
 
-def _describe_differences(stored: Stored, expected: DatabaseTenant) -> list[str]:
+def _describe_differences(stored_connections: Stored, expected: DatabaseTenant) -> list[str]:
     """Returns a clause for each connection that is missing or outdated."""
     clauses = []
     for name, body in expected.connections("").items():
-        if name not in stored:
+        if name not in stored_connections:
             clauses.append(f"the connection {name} is missing")
-        elif found := list(differences(stored[name], Connection.of_request(body))):
+        elif found := list(differences(stored_connections[name], Connection.from_request(body))):
             clauses.append(f"the connection {name} {', '.join(found)}")
     return clauses
 
 
-def _instructions(stored: Stored, expected: DatabaseTenant) -> str:
+def _instructions(stored_connections: Stored, expected: DatabaseTenant) -> str:
     """Returns the sentences in front of the command."""
     sentences = []
-    if expected.name not in stored:
+    if expected.name not in stored_connections:
         sentences.append(f"Add --address if OpenBao cannot reach {expected.address}.")
     if any(server.address == _UNKNOWN for server in expected.servers):
         sentences.append(f"Replace each {_UNKNOWN} with the address of that server, in the order of the pods.")
-    if any(connection.username != "root" for connection in stored.values()):
+    if any(connection.username != "root" for connection in stored_connections.values()):
         sentences.append(
             "The setup replaces your SQL user with root, so restore your user in each connection afterward."
         )

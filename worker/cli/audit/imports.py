@@ -21,7 +21,7 @@ from workflows.keystone import korc
 from workflows.reconcile.naming import keystone_name_key
 
 BY_NAME = {kinds.KORC_ROLE: "role", kinds.KORC_KEYSTONE_GROUP: "group", kinds.KORC_DOMAIN: "domain"}
-"""The kinds of children that search for a name, each with its noun."""
+"""The kinds of children that search for a name, each with its resource type."""
 
 
 def projects(children: Sequence[OwnedChild]) -> Iterator[OwnedChild]:
@@ -49,7 +49,7 @@ def grants_nothing(owned: OwnedChild) -> bool:
 
 
 def imports_by_name(children: Sequence[OwnedChild]) -> Iterator[tuple[str, OwnedChild]]:
-    """Yields each import of a role, group or domain that has found its name, with the noun."""
+    """Yields each import of a role, group or domain that has found its name, with the resource type."""
     for owned in children:
         if is_existing_project(owned):
             # Skip the imports for an existing project, because `moved_project` checks whether its domain was renamed.
@@ -60,24 +60,24 @@ def imports_by_name(children: Sequence[OwnedChild]) -> Iterator[tuple[str, Owned
 
 def find_renamed(children: Sequence[OwnedChild], state: KeystoneState) -> Iterator[AuditFinding]:
     """Reports each role, group and domain that no longer has the name by which an order has found it."""
-    for noun, owned in imports_by_name(children):
+    for resource_type, owned in imports_by_name(children):
         id_ = owned.child.status.id
         ordered = korc.import_filter(owned.child)["name"]
-        actual = state.names.get((noun, id_))
+        actual = state.names.get((resource_type, id_))
         # Skip a deleted resource (`actual` is None), because the audit reports it as a missing grant.
         if actual is None or _is_same_name(actual, ordered):
             continue
-        text = f"{noun} {ordered!r} ({id_}) was renamed to {actual!r}"
-        undo = f"openstack {noun} set --name={quote(ordered)} {id_}"
-        remedy = f"If that is intended, {_advice_to_accept_rename(noun, owned)}. Otherwise: {undo}"
+        text = f"{resource_type} {ordered!r} ({id_}) was renamed to {actual!r}"
+        undo = f"openstack {resource_type} set --name={quote(ordered)} {id_}"
+        remedy = f"If that is intended, {_advice_to_accept_rename(resource_type, owned)}. Otherwise: {undo}"
         yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)
 
 
-def _advice_to_accept_rename(noun: str, owned: OwnedChild) -> str:
+def _advice_to_accept_rename(resource_type: str, owned: OwnedChild) -> str:
     order_again = "delete the order, and create it again with the new name"
     if owned.ref.kind != kinds.KEYSTONE_SERVICE.kind:
         return order_again
-    if noun == "role":
+    if resource_type == "role":
         return "change the role's name in spec.account.roles"
     return f"{order_again}. This deletes its user, its catalog entry, and its project if the order created it"
 

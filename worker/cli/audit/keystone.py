@@ -51,7 +51,9 @@ class Grant(NamedTuple):
     @classmethod
     def of(cls, row: Row) -> Grant:
         actor = "user" if "user" in row else "group"
-        scope = next(noun for noun in ("project", "domain", "system") if noun in row["scope"])
+        scope = next(
+            resource_type for resource_type in ("project", "domain", "system") if resource_type in row["scope"]
+        )
         inherited = "OS-INHERIT:inherited_to" in row["scope"]
         return cls(row["role"]["id"], actor, row[actor]["id"], scope, row["scope"][scope].get("id", "all"), inherited)
 
@@ -60,44 +62,44 @@ class Grant(NamedTuple):
 class ResourcesToRead:
     """What to read from Keystone: the resources, grants and users that belong to orders.
 
-    ids             the ids of the orders' resources, by noun, such as "project"
-    existing        the ids of those projects that orders only use
-    named           the nouns and ids of the roles, groups and domains that orders have found by name
-    grants          the role assignments that orders have asked for
-    users           the ids of the users whose groups and credentials are read
-    accepted        the access that needs no order
+    ids                   the ids of the orders' resources, by resource type, such as "project"
+    imported_project_ids  the ids of those projects that orders only use
+    found_by_name         the resource types and ids of the roles, groups and domains that orders have found by name
+    grants                the role assignments that orders have asked for
+    users                 the ids of the users whose groups and credentials are read
+    accepted_access       the access that needs no order
     """
 
     ids: Mapping[str, Collection[str]]
-    existing: Collection[str]
-    named: Collection[tuple[str, str]]
+    imported_project_ids: Collection[str]
+    found_by_name: Collection[tuple[str, str]]
     grants: Collection[Grant]
     users: Collection[str]
-    accepted: AcceptedAccess
+    accepted_access: AcceptedAccess
 
 
 @dataclass
 class KeystoneState:
     """What was read from Keystone.
 
-    url          Keystone's address
-    rows         by noun and id. Every ordered resource that exists is among them, even if a list was cut
-    grants       all role assignments
-    accepted     the ids of the roles that may be granted without an order
-    trustees     the ids of the users who may be given trusts
-    names        by noun and id, for whatever the comparison needs beyond `rows`; None if it is gone
-    groups       by the id of an ordered user
-    credentials  its application credentials, likewise. A user is absent if they were not read
-    trusts       the trusts that it has given, likewise
-    keys         the type and id of its EC2 and TOTP credentials, likewise
-    errors       what could not be read
-    skipped      what the login is not able to read
+    url                Keystone's address
+    rows               by resource type and id. Every ordered resource that exists is among them, even if a list was cut
+    grants             all role assignments
+    accepted_role_ids  the ids of the roles that may be granted without an order
+    trustees           the ids of the users who may be given trusts
+    names              by resource type and id, for whatever the comparison needs beyond `rows`; None if it is gone
+    groups             by the id of an ordered user
+    credentials        its application credentials, likewise. A user is absent if they were not read
+    trusts             the trusts that it has given, likewise
+    keys               the type and id of its EC2 and TOTP credentials, likewise
+    errors             what could not be read
+    skipped            what the login is not able to read
     """
 
     url: str
     rows: Mapping[str, Mapping[str, Row]]
     grants: list[Row]
-    accepted: Collection[str] = ()
+    accepted_role_ids: Collection[str] = ()
     trustees: Collection[str] = ()
     names: Mapping[tuple[str, str], str | None] = field(default_factory=dict)
     groups: Mapping[str, list[Row]] = field(default_factory=dict)
@@ -107,63 +109,63 @@ class KeystoneState:
     errors: list[str] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
 
-    def name(self, noun: str, id_: str) -> str:
+    def name(self, resource_type: str, id_: str) -> str:
         """Returns the name of a project, user, group or role, or its id if the name is not known."""
-        row = self.rows.get(noun, {}).get(id_, {})
-        return row.get("name") or self.names.get((noun, id_)) or id_
+        row = self.rows.get(resource_type, {}).get(id_, {})
+        return row.get("name") or self.names.get((resource_type, id_)) or id_
 
-    def is_gone(self, noun: str, id_: str) -> bool:
-        return (noun, id_) in self.names and self.names[noun, id_] is None
+    def is_gone(self, resource_type: str, id_: str) -> bool:
+        return (resource_type, id_) in self.names and self.names[resource_type, id_] is None
 
 
-def read(cloud: AdminCloud, wanted: ResourcesToRead, keystone_id: str = "") -> KeystoneState:
-    """Logs in and reads what is `wanted`. Raises CommandError.
+def read(cloud: AdminCloud, to_read: ResourcesToRead, keystone_id: str = "") -> KeystoneState:
+    """Logs in and reads the resources in `to_read`. Raises CommandError.
 
     keystone_id  the id of a role by which the plane recognizes its Keystone. Empty if it has recorded none
     """
     session, _ = login.connect(cloud)
     session.timeout = _SECONDS
-    lists = KeystoneLister(session, cloud.auth_url)
+    lister = KeystoneLister(session, cloud.auth_url)
     try:
-        if keystone_id and lists.one("role", keystone_id) is None:
+        if keystone_id and lister.get("role", keystone_id) is None:
             # Stop here, because an audit of the wrong Keystone would report every resource as missing.
             raise CommandError(
                 f"{cloud.auth_url} is not the ControlPlane's Keystone, or a gateway responded instead: the role"
                 f" {keystone_id} that identifies that Keystone was not found. Nothing was audited"
             )
-        return read_state(lists, wanted, has_password=cloud.has_password)
+        return read_state(lister, to_read, has_password=cloud.has_password)
     except KeystoneRequestError as error:
         raise CommandError(f"Keystone at {cloud.auth_url} cannot be read: {error}") from None
     finally:
         session.session.close()
 
 
-def read_state(lists: KeystoneLister, wanted: ResourcesToRead, *, has_password: bool) -> KeystoneState:
+def read_state(lister: KeystoneLister, to_read: ResourcesToRead, *, has_password: bool) -> KeystoneState:
     """Reads Keystone.
 
     Raises KeystoneRequestError if resources or role assignments cannot be listed, and records other failures.
     """
     errors: list[str] = []
-    rows = {noun: _read_resources(lists, noun, wanted, errors) for noun in NOUNS}
-    state = KeystoneState(url=lists.url, rows=rows, grants=lists.all("/role_assignments"), errors=errors)
+    rows = {resource_type: _read_resources(lister, resource_type, to_read, errors) for resource_type in NOUNS}
+    state = KeystoneState(url=lister.url, rows=rows, grants=lister.list_all("/role_assignments"), errors=errors)
     grants = [Grant.of(row) for row in state.grants]
-    state.accepted = _role_ids(lists, wanted.accepted.roles, state.skipped)
-    state.trustees = _trustee_ids(lists, wanted.accepted.trustees, state)
+    state.accepted_role_ids = _role_ids(lister, to_read.accepted_access.roles, state.skipped)
+    state.trustees = _trustee_ids(lister, to_read.accepted_access.trustees, state)
     with _record_failure(state, "the names of roles, groups and domains"):
-        state.names = _read_names(lists, grants, wanted, state)
+        state.names = _read_names(lister, grants, to_read, state)
 
-    users = sorted(id_ for id_ in wanted.users if id_ in rows["user"])
+    users = sorted(id_ for id_ in to_read.users if id_ in rows["user"])
     if not users:
         return state
     with _record_failure(state, "the groups of ordered users"):
-        state.groups = _groups_by_user(lists, users, grants)
+        state.groups = _groups_by_user(lister, users, grants)
     with _record_failure(state, "application credentials"):
         # Send one request per user, because Keystone cannot list the application credentials of all users.
-        state.credentials = for_each(users, partial(lists.below, "user", collection="application_credentials"))
+        state.credentials = for_each(users, partial(lister.list_related, "user", collection="application_credentials"))
     with _record_failure(state, "trusts", needs_password=not has_password):
-        state.trusts = _trusts_by_user(lists)
+        state.trusts = _trusts_by_user(lister)
     with _record_failure(state, "EC2 and TOTP credentials", needs_password=not has_password):
-        state.keys = _ec2_and_totp_by_user(lists, users)
+        state.keys = _ec2_and_totp_by_user(lister, users)
     return state
 
 
@@ -180,54 +182,56 @@ def _record_failure(state: KeystoneState, what: str, *, needs_password: bool = F
             state.errors.append(f"{what} could not be read: {error}")
 
 
-def _read_resources(lists: KeystoneLister, noun: str, wanted: ResourcesToRead, errors: list[str]) -> dict[str, Row]:
-    rows = _list_by_id(lists, noun, errors)
+def _read_resources(
+    lister: KeystoneLister, resource_type: str, to_read: ResourcesToRead, errors: list[str]
+) -> dict[str, Row]:
+    rows = _list_by_id(lister, resource_type, errors)
     domains = {row.get("domain_id") for row in rows.values()}
-    for id_ in wanted.ids[noun]:
+    for id_ in to_read.ids[resource_type]:
         # The list may be incomplete, so request a resource by its ID before treating it as missing.
-        row = None if id_ in rows else lists.one(noun, id_)
+        row = None if id_ in rows else lister.get(resource_type, id_)
         if row is None:
             continue
         rows[id_] = row
-        if noun == "user" and row["domain_id"] not in domains:
+        if resource_type == "user" and row["domain_id"] not in domains:
             # List this user's domain too. With domain-specific drivers, Keystone lists only the caller's domain by
             # default.
             domains.add(row["domain_id"])
-            rows.update(_list_by_id(lists, noun, errors, domain_id=row["domain_id"]))
+            rows.update(_list_by_id(lister, resource_type, errors, domain_id=row["domain_id"]))
     return rows
 
 
-def _list_by_id(lists: KeystoneLister, noun: str, errors: list[str], **filters: str) -> dict[str, Row]:
+def _list_by_id(lister: KeystoneLister, resource_type: str, errors: list[str], **filters: str) -> dict[str, Row]:
     """Returns the rows of a list by id. If Keystone cuts the list, returns its first rows and adds to `errors`."""
     try:
-        rows = lists.all(f"/{noun}s", **filters)
+        rows = lister.list_all(f"/{resource_type}s", **filters)
     except ListTruncated as cut:
         rows = cut.rows
-        in_ldap = noun == "user" and not any(login.is_in_database(row["id"]) for row in rows)
+        in_ldap = resource_type == "user" and not any(login.is_in_database(row["id"]) for row in rows)
         # A truncated list of LDAP users is not an error, because orders never create users in LDAP.
         if not in_ldap:
             errors.append(str(cut))
     return {row["id"]: row for row in rows}
 
 
-def _role_ids(lists: KeystoneLister, names: Collection[str], skipped: list[str]) -> set[str]:
+def _role_ids(lister: KeystoneLister, names: Collection[str], skipped: list[str]) -> set[str]:
     """Returns the ids of the roles. A domain's own role of such a name is not among them, because it may imply any."""
     ids = set()
     for name in names:
-        found = {row["id"] for row in lists.all("/roles", name=name) if row["name"].lower() == name.lower()}
+        found = {row["id"] for row in lister.list_all("/roles", name=name) if row["name"].lower() == name.lower()}
         if not found:
             skipped.append(f"--accept-role has no effect for {name!r}, because Keystone has no such role")
         ids |= found
     return ids
 
 
-def _trustee_ids(lists: KeystoneLister, users: Collection[str], state: KeystoneState) -> set[str]:
+def _trustee_ids(lister: KeystoneLister, users: Collection[str], state: KeystoneState) -> set[str]:
     """Returns the ids of these users. A name has to be unique, because a domain's manager can create a namesake."""
     ids = set()
     for user in users:
         namesakes = [id_ for id_, row in state.rows["user"].items() if row["name"].lower() == user.lower()]
         # Try the value as an ID first, because a tenant could name its own user after another user's ID.
-        if user and lists.one("user", user):
+        if user and lister.get("user", user):
             ids.add(user)
         elif len(namesakes) == 1:
             ids.update(namesakes)
@@ -239,65 +243,65 @@ def _trustee_ids(lists: KeystoneLister, users: Collection[str], state: KeystoneS
     return ids
 
 
-def _may_be_reported(grant: Grant, wanted: ResourcesToRead, state: KeystoneState) -> bool:
+def _may_be_reported(grant: Grant, to_read: ResourcesToRead, state: KeystoneState) -> bool:
     """True if a finding may mention this grant, which is either missing in Keystone or not ordered."""
-    if grant.actor_id in wanted.ids["user"]:
+    if grant.actor_id in to_read.ids["user"]:
         return True
-    if grant.scope_id not in wanted.ids["project"]:
+    if grant.scope_id not in to_read.ids["project"]:
         return False
-    if grant in wanted.grants or grant.inherited:
+    if grant in to_read.grants or grant.inherited:
         return True
-    return grant.scope_id not in wanted.existing and grant.role_id not in state.accepted
+    return grant.scope_id not in to_read.imported_project_ids and grant.role_id not in state.accepted_role_ids
 
 
 def _read_names(
-    lists: KeystoneLister, grants: Collection[Grant], wanted: ResourcesToRead, state: KeystoneState
+    lister: KeystoneLister, grants: Collection[Grant], to_read: ResourcesToRead, state: KeystoneState
 ) -> dict[tuple[str, str], str | None]:
-    """Returns the names that the comparison checks or mentions, by noun and id. None if a resource does not exist."""
-    needed = set(wanted.named)
+    """Returns the names that the comparison checks or mentions, by type and id. None if a resource is missing."""
+    needed = set(to_read.found_by_name)
     projects = state.rows["project"]
-    needed |= {("domain", projects[id_]["domain_id"]) for id_ in wanted.existing if id_ in projects}
-    for grant in set(grants).symmetric_difference(wanted.grants):
-        if _may_be_reported(grant, wanted, state):
+    needed |= {("domain", projects[id_]["domain_id"]) for id_ in to_read.imported_project_ids if id_ in projects}
+    for grant in set(grants).symmetric_difference(to_read.grants):
+        if _may_be_reported(grant, to_read, state):
             needed |= {("role", grant.role_id), (grant.actor, grant.actor_id), (grant.scope, grant.scope_id)}
 
     unknown = defaultdict[str, set[str]](set)
-    for noun, id_ in needed:
-        if noun != "system" and id_ not in state.rows.get(noun, ()):
-            unknown[noun].add(id_)
+    for resource_type, id_ in needed:
+        if resource_type != "system" and id_ not in state.rows.get(resource_type, ()):
+            unknown[resource_type].add(id_)
     return {
-        (noun, id_): row["name"] if row else None
-        for noun, ids in unknown.items()
-        for id_, row in for_each(ids, partial(lists.one, noun)).items()
+        (resource_type, id_): row["name"] if row else None
+        for resource_type, ids in unknown.items()
+        for id_, row in for_each(ids, partial(lister.get, resource_type)).items()
     }
 
 
-def _groups_by_user(lists: KeystoneLister, users: Sequence[str], grants: Sequence[Grant]) -> dict[str, list[Row]]:
+def _groups_by_user(lister: KeystoneLister, users: Sequence[str], grants: Sequence[Grant]) -> dict[str, list[Row]]:
     """Returns each user's groups, by the user's id.
 
     It lists the members of each group or the groups of each user, whichever needs fewer requests.
     """
     try:
-        groups = {row["id"]: row for row in lists.all("/groups")}
+        groups = {row["id"]: row for row in lister.list_all("/groups")}
         # Add the groups that have a role, because with domain-specific drivers, Keystone omits other domains' groups
         # from the list.
         ids = groups.keys() | {grant.actor_id for grant in grants if grant.actor == "group"}
         # Skip LDAP groups, because they contain only LDAP users, which orders never create.
         ids = set(filter(login.is_in_database, ids))
         if len(ids) < len(users):
-            return _groups_from_member_lists(lists, ids, groups)
+            return _groups_from_member_lists(lister, ids, groups)
     except ListTruncated:
         # Fall back to listing each user's groups, because those lists are shorter.
         pass
-    return for_each(users, partial(lists.below, "user", collection="groups"))
+    return for_each(users, partial(lister.list_related, "user", collection="groups"))
 
 
 def _groups_from_member_lists(
-    lists: KeystoneLister, ids: Collection[str], groups: Mapping[str, Row]
+    lister: KeystoneLister, ids: Collection[str], groups: Mapping[str, Row]
 ) -> dict[str, list[Row]]:
     by_user = defaultdict[str, list[Row]](list)
-    for id_, members in for_each(ids, partial(lists.below, "group", collection="users")).items():
-        group = groups.get(id_) or lists.one("group", id_)
+    for id_, members in for_each(ids, partial(lister.list_related, "group", collection="users")).items():
+        group = groups.get(id_) or lister.get("group", id_)
         if group is None:
             # The group was deleted after its members were listed.
             continue
@@ -306,24 +310,24 @@ def _groups_from_member_lists(
     return by_user
 
 
-def _trusts_by_user(lists: KeystoneLister) -> dict[str, list[Row]]:
+def _trusts_by_user(lister: KeystoneLister) -> dict[str, list[Row]]:
     """Returns the trusts that have not expired, by the id of the user who gave them."""
     by_user = defaultdict[str, list[Row]](list)
-    for row in lists.all("/OS-TRUST/trusts"):
+    for row in lister.list_all("/OS-TRUST/trusts"):
         if not row.get("expires_at") or datetime.fromisoformat(row["expires_at"]) > datetime.now(UTC):
             by_user[row["trustor_user_id"]].append(row)
     return by_user
 
 
-def _ec2_and_totp_by_user(lists: KeystoneLister, users: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
+def _ec2_and_totp_by_user(lister: KeystoneLister, users: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
     """Returns type and id of EC2 and TOTP credentials by user. The secrets in the responses are dropped."""
     # This request only tests the permission. Without the permission it fails with 403, whereas `/credentials` would
     # silently return an empty list.
-    lists.all(f"/users/{users[0]}/credentials/OS-EC2", key="credentials")
+    lister.list_all(f"/users/{users[0]}/credentials/OS-EC2", key="credentials")
     try:
-        rows = lists.all("/credentials")
+        rows = lister.list_all("/credentials")
     except ListTruncated:
-        of_users = for_each(users, lambda id_: lists.all("/credentials", user_id=id_))
+        of_users = for_each(users, lambda id_: lister.list_all("/credentials", user_id=id_))
         rows = [row for listed in of_users.values() for row in listed]
     by_user = defaultdict[str, list[tuple[str, str]]](list)
     for row in rows:

@@ -74,7 +74,11 @@ def client() -> hvac.Client | None:
 
 
 async def audit_openbao(
-    bao: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], inventory: Inventory, registry: DeclaredKinds
+    client: hvac.Client,
+    management: Cluster,
+    planes: Sequence[ControlPlane],
+    inventory: Inventory,
+    registry: DeclaredKinds,
 ) -> ComparisonResult:
     """Finds the database roles and backups that are missing or left over.
 
@@ -84,14 +88,14 @@ async def audit_openbao(
 
     def findings() -> list[AuditFinding]:
         return [
-            *_check_database_roles(bao, planes, inventory, registry),
-            *_check_backups(bao, planes, inventory, stores),
+            *_check_database_roles(client, planes, inventory, registry),
+            *_check_backups(client, planes, inventory, stores),
         ]
 
     try:
         return ComparisonResult(findings=await asyncio.to_thread(findings))
     except (VaultError, RequestException, OSError) as error:
-        raise CommandError(f"OpenBao at {bao.url} cannot be read: {' '.join(str(error).split())}") from None
+        raise CommandError(f"OpenBao at {client.url} cannot be read: {' '.join(str(error).split())}") from None
 
 
 async def _read_stores(management: Cluster) -> Stores:
@@ -108,16 +112,16 @@ async def _read_stores(management: Cluster) -> Stores:
     return stores
 
 
-def _list_keys(bao: hvac.Client, path: str) -> list[str]:
-    answer = bao.list(path)
+def _list_keys(client: hvac.Client, path: str) -> list[str]:
+    answer = client.list(path)
     return list(answer["data"]["keys"]) if isinstance(answer, dict) else []
 
 
 def _check_database_roles(
-    bao: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, registry: DeclaredKinds
+    client: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, registry: DeclaredKinds
 ) -> Iterator[AuditFinding]:
     """Reports each MariaDBDatabase without its role in OpenBao, and each such role without an order."""
-    roles = set(_list_keys(bao, f"{ENGINE}/roles"))
+    roles = set(_list_keys(client, f"{ENGINE}/roles"))
     keys = {plane.key for plane in planes}
     ordered = set()
     for order in inventory.orders:
@@ -164,9 +168,9 @@ def _mounts_by_namespace(
     return mounts
 
 
-def _list_backups(bao: hvac.Client, mounts: Mapping[str, KeyValueMount]) -> dict[str, KeyValueMount]:
+def _list_backups(client: hvac.Client, mounts: Mapping[str, KeyValueMount]) -> dict[str, KeyValueMount]:
     """Lists the keys of all backups, and returns the mount of each."""
-    keys = cache(partial(_list_keys, bao))
+    keys = cache(partial(_list_keys, client))
     folders = {}
     for namespace, mount in mounts.items():
         for top, inner in _FOLDERS.items():
@@ -174,7 +178,7 @@ def _list_backups(bao: hvac.Client, mounts: Mapping[str, KeyValueMount]) -> dict
             if f"{namespace}/" in keys(mount.listing(top)):
                 for order in keys(mount.listing(f"{top}/{namespace}")):
                     folders[f"{top}/{namespace}/{order}{inner}"] = mount
-    leaves = for_each(folders, lambda folder: _list_keys(bao, folders[folder].listing(folder)))
+    leaves = for_each(folders, lambda folder: _list_keys(client, folders[folder].listing(folder)))
     return {
         f"{folder}{leaf}": mount
         for folder, mount in folders.items()
@@ -184,7 +188,7 @@ def _list_backups(bao: hvac.Client, mounts: Mapping[str, KeyValueMount]) -> dict
 
 
 def _check_backups(
-    bao: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores
+    client: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores
 ) -> Iterator[AuditFinding]:
     """Reports each backup without a PushSecret, and each PushSecret of a Ready order without its backup."""
     pushed = {
@@ -194,7 +198,7 @@ def _check_backups(
         for entry in owned.child.spec.get("data") or ()
     }
     mounts = _mounts_by_namespace(planes, inventory, stores)
-    stored = _list_backups(bao, mounts)
+    stored = _list_backups(client, mounts)
     for key in sorted(stored.keys() - pushed.keys()):
         text = f"the backup {key} in OpenBao has no order"
         yield AuditFinding(problem=Problem.LEFT_OVER, text=text, remedy=f"{_IF_OURS}: {stored[key].deletion(key)}")

@@ -28,7 +28,7 @@ def orders_to_resync(inventory: Inventory, findings: Iterable[AuditFinding], pla
     planes  NAMESPACE/NAME of the planes whose Keystone was read without an error
     """
     with_finding = {finding.order for finding in findings if finding.confirmable}
-    unread_clusters = {failure.cluster for failure in inventory.unread}
+    unread_clusters = {failure.cluster for failure in inventory.failed_lists}
     orders = []
     for order in inventory.orders:
         if order.control_plane not in planes or order.cluster in unread_clusters:
@@ -67,10 +67,10 @@ async def _annotate(clients: CliClients, order: Order) -> bool:
     raw = await cluster.get(clients.registry[ref.kind].resource, ref.namespace, ref.name)
     if raw is None or raw["metadata"]["uid"] != order.uid:
         return False
-    subject = SelectedOrder(clients, cluster, ref, raw)
+    selected_order = SelectedOrder(clients, cluster, ref, raw)
     for _ in range(ATTEMPTS):
-        if await subject.request({}):
+        if await selected_order.request({}):
             return True
-        if subject.gone:
+        if selected_order.gone:
             return False
-    raise subject.keeps_changing()
+    raise selected_order.keeps_changing()

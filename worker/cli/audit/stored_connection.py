@@ -38,12 +38,12 @@ class Connection:
     allowed_roles: tuple[str, ...]
 
     @classmethod
-    def of_response(cls, data: Mapping[str, Any]) -> Self:
+    def from_response(cls, data: Mapping[str, Any]) -> Self:
         """Parses the `data` of OpenBao's response. Raises UnknownAddress."""
-        return cls.of_request({**data["connection_details"], "allowed_roles": data["allowed_roles"]})
+        return cls.from_request({**data["connection_details"], "allowed_roles": data["allowed_roles"]})
 
     @classmethod
-    def of_request(cls, body: Mapping[str, Any]) -> Self:
+    def from_request(cls, body: Mapping[str, Any]) -> Self:
         """Parses the request body that writes a connection. Raises UnknownAddress."""
         url = _URL.fullmatch(body.get("connection_url") or "")
         if url is None:

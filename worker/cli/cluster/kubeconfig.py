@@ -29,7 +29,9 @@ async def connect(kubeconfig: Path | None, context: str | None, *, person: bool 
 
     paths = _paths(kubeconfig)
     if merge_files(paths):
-        return await connect_trusted(lambda: merge_files(paths) or {}, context, "the kubeconfig", Path(), person=person)
+        return await connect_trusted(
+            lambda: merge_files(paths) or {}, context, "the kubeconfig", Path(), interactive=person
+        )
     if kubeconfig or context or "KUBERNETES_SERVICE_HOST" not in os.environ:
         raise BadKubeconfig(f"there is no kubeconfig {paths}: specify one with --kubeconfig or KUBECONFIG")
     return await connect_management(None)

@@ -68,11 +68,11 @@ async def similar_orders(clients: CliClients, ref: OrderRef) -> tuple[str, ...]:
     candidates: set[OrderRef] = set()
 
     async def search(cluster: str) -> None:
-        listed = await orders.list_orders(clusters, kinds, None, cluster)
+        order_list = await orders.list_orders(clusters, kinds, None, cluster)
         # Fall back to the order's namespace, because tenants cannot list all namespaces.
-        if not listed.answered:
-            listed = await orders.list_orders(clusters, kinds, ref.namespace, cluster)
-        candidates.update(order.ref for order in listed.orders)
+        if not order_list.answered:
+            order_list = await orders.list_orders(clusters, kinds, ref.namespace, cluster)
+        candidates.update(order.ref for order in order_list.orders)
 
     cluster_names = [MANAGEMENT]
     with suppress(ClusterError):
@@ -93,5 +93,5 @@ async def names(clients: CliClients, *, kind: str, namespace: str, cluster: str 
     """Returns the names for tab completion. Without a namespace they read NAMESPACE/NAME."""
     async with asyncio.timeout(_SEARCH_SECONDS):
         clusters = await clients.clusters()
-        listed = await orders.list_orders(clusters, [clients.kinds[kind]], namespace or None, cluster or MANAGEMENT)
-    return [order.name if namespace else order.ref.key for order in listed.orders]
+        order_list = await orders.list_orders(clusters, [clients.kinds[kind]], namespace or None, cluster or MANAGEMENT)
+    return [order.name if namespace else order.ref.key for order in order_list.orders]

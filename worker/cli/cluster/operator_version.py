@@ -25,14 +25,14 @@ def read(kubeconfig: Path | None, context: str | None, namespace: str) -> str:
             await cluster.close()
 
     try:
-        installed = asyncio.run(asyncio.wait_for(read_lease(), _SECONDS))
+        running_installation = asyncio.run(asyncio.wait_for(read_lease(), _SECONDS))
     except TimeoutError:
         raise CommandError(f"the cluster did not respond within {_SECONDS} s. Use --client to skip it") from None
     except Exception as error:
         denied = f"you do not have permission to read Leases in {namespace}. Ask your platform team"
         raise CommandError(denied if is_forbidden(error) else describe_error(error)) from None
-    if installed is None:
+    if running_installation is None:
         raise CommandError(f"no operator has run in {namespace}. Check --context and --operator-namespace")
-    if not installed.operator_version:
+    if not running_installation.operator_version:
         raise CommandError("releases before 0.7.0 do not report it")
-    return installed.operator_version
+    return running_installation.operator_version

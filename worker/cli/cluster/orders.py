@@ -253,12 +253,12 @@ async def list_orders(
     )
 
 
-def first_of_each(orders: Sequence[Order], registered: Sequence[str]) -> dict[str, Order]:
+def orders_by_uid(orders: Sequence[Order], cluster_names: Sequence[str]) -> dict[str, Order]:
     """Returns the orders by uid. An order listed under two names of one cluster is kept under the older name.
 
-    registered  the names of the target clusters, oldest first
+    cluster_names  the names of the target clusters, oldest first
     """
-    rank = {name: number for number, name in enumerate(registered)}
+    rank = {name: number for number, name in enumerate(cluster_names)}
     by_uid: dict[str, Order] = {}
     for order in sorted(orders, key=lambda order: rank.get(order.cluster, -1)):
         by_uid.setdefault(order.uid, order)
@@ -346,10 +346,10 @@ def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is
     They come from the first condition that is not True, or from `Ready` if all others are True.
     """
     ready = find_condition(conditions, READY)
-    unmet = [condition for condition in conditions if condition.type != READY and condition.status != "True"]
-    if unmet:
-        first = unmet[0]
-        if ready is None or ready.message in _redundant_ready_messages(unmet):
+    false_conditions = [condition for condition in conditions if condition.type != READY and condition.status != "True"]
+    if false_conditions:
+        first = false_conditions[0]
+        if ready is None or ready.message in _redundant_ready_messages(false_conditions):
             return first.reason, first.message
         # Show both messages, because Ready reports something else: a pause, an error or a deletion.
         return first.reason, f"{ready.message.removesuffix('.')}. {first.message}"
@@ -362,13 +362,13 @@ def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is
     return "Deleting", ready.message
 
 
-def _redundant_ready_messages(unmet: Sequence[Condition]) -> set[str]:
+def _redundant_ready_messages(false_conditions: Sequence[Condition]) -> set[str]:
     """Returns the messages of `Ready` that would only repeat or list these unmet conditions.
 
     Any other message of `Ready` has news of its own, such as a pause, and is worth showing.
     """
-    types = [condition.type for condition in unmet]
-    status = {"conditions": [condition.model_dump() for condition in unmet]}
+    types = [condition.type for condition in false_conditions]
+    status = {"conditions": [condition.model_dump() for condition in false_conditions]}
     causes = {cut(status_writer.first_cause(status, [type_], ())) for type_ in types}
     return {*causes, status_writer.ready_verdict(types, {}, "").message}
 

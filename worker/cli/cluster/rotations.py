@@ -57,7 +57,7 @@ def waits_for_rotation(order: Order, kind: OrderKind) -> bool:
     """True if the spec or an annotation asks for a new credential, and the order still has the old one."""
     if kind.credential is None or order.deleting:
         return False
-    if kind.rotation is not None and kind.rotation.upcoming(order.spec, order.status).requested:
+    if kind.rotation is not None and kind.rotation.next_rotation(order.spec, order.status).requested:
         return True
     live = kind.credential(order.spec, order.status)
     requests = (order.annotations.get(ROTATE), order.annotations.get(ROTATE_NOW))
@@ -69,7 +69,7 @@ def expiry_of_order(order: Order, kind: OrderKind) -> Expiry | None:
     # Import this only here, because it loads the kind declarations, which the `wait` command does not need.
     from workflows.delivery.expiry import expiry_of
 
-    return expiry_of(kind, order.spec, order.status, deleted=order.deleting is not None)
+    return expiry_of(kind, order.spec, order.status, is_deleted=order.deleting is not None)
 
 
 def describe_expiry(at: datetime) -> str:

@@ -60,10 +60,13 @@ def fail(area: str, text: str, remedy: str = "") -> Check:
     return Check(area=area, state=CheckState.FAIL, text=text, remedy=remedy)
 
 
-async def catch_check_errors(area: str, checking: Awaitable[list[Check]], subject: str = "") -> list[Check]:
-    """Awaits `checking` and returns its results. An exception becomes one result, so that other checks continue."""
+async def catch_check_errors(area: str, pending_checks: Awaitable[list[Check]], subject: str = "") -> list[Check]:
+    """Awaits `pending_checks` and returns its results.
+
+    An exception becomes one result, so that other checks continue.
+    """
     try:
-        return await checking
+        return await pending_checks
     except Exception as error:
         text = f"{subject}: {describe_error(error)}" if subject else describe_error(error)
         if is_forbidden(error):

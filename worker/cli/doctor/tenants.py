@@ -48,8 +48,8 @@ async def checks(clients: CliClients, namespace: str | None) -> list[Check]:
 
 async def _check_orders(clusters: Clusters, clients: CliClients, namespace: str) -> list[Check]:
     kinds = [kind for kind in clients.kinds.values() if kind != CONTROL_PLANE]
-    listed = await orders.list_orders(clusters, kinds, namespace, MANAGEMENT)
-    if not listed.answered:
+    order_list = await orders.list_orders(clusters, kinds, namespace, MANAGEMENT)
+    if not order_list.answered:
         return [
             warn(
                 AREA,
@@ -58,23 +58,23 @@ async def _check_orders(clusters: Clusters, clients: CliClients, namespace: str)
             )
         ]
     results = []
-    due = [order for order in listed.orders if not order.awaits_turn] + orders.missed_turn(listed.orders)
+    due = [order for order in order_list.orders if not order.awaits_turn] + orders.missed_turn(order_list.orders)
     if unserved := [order for order in due if _is_first_status_overdue(order)]:
         names = _join_order_names(unserved)
         text = f"no status on {names}, so c5c3-orders is down or does not watch namespace {namespace}"
         results.append(fail(AREA, text, "contact your platform team"))
-    if waiting := [order for order in listed.orders if order.reasons and not order.ready]:
+    if waiting := [order for order in order_list.orders if order.reasons and not order.ready]:
         results.append(
             warn(AREA, f"not Ready: {_join_order_names(waiting)}", f"kubectl get c5c3 -n {namespace} -o wide")
         )
-    results += await restarts.checks(clients, listed.orders)
-    ready = sum(order.ready for order in listed.orders)
-    return [*results, ok(AREA, f"{ready} of {len(listed.orders)} orders in {namespace} are Ready")]
+    results += await restarts.checks(clients, order_list.orders)
+    ready = sum(order.ready for order in order_list.orders)
+    return [*results, ok(AREA, f"{ready} of {len(order_list.orders)} orders in {namespace} are Ready")]
 
 
 def _is_first_status_overdue(order: Order) -> bool:
     return not order.reasons and order.created is not None and order.created < datetime.now(UTC) - _PATIENCE
 
 
-def _join_order_names(listed: list[Order]) -> str:
-    return join_truncated([f"{order.kind}/{order.name}" for order in listed])
+def _join_order_names(listed_orders: list[Order]) -> str:
+    return join_truncated([f"{order.kind}/{order.name}" for order in listed_orders])

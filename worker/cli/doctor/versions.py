@@ -123,17 +123,17 @@ async def no_deployments(cluster: Cluster) -> bool:
     return False
 
 
-def report_unknown_versions(checks: Sequence[Check], *, outside: bool = False) -> list[Check]:
+def report_unknown_versions(checks: Sequence[Check], *, runs_outside_cluster: bool = False) -> list[Check]:
     """Returns one result for all systems whose version none of the `checks` has found.
 
-    outside  the operators run outside the cluster, so there is no image to read and no warning
+    runs_outside_cluster  the operators run outside the cluster, so there is no image to read and no warning
     """
     texts = [check.text for check in checks if check.area == AREA]
     systems = [system for system in SYSTEMS if not any(text.startswith(system.name) for text in texts)]
     if not systems:
         return []
     names = ", ".join(system.name for system in systems)
-    if outside and all(system.images for system in systems):
+    if runs_outside_cluster and all(system.images for system in systems):
         return [skip(AREA, f"versions not checked, because these components run outside the cluster: {names}")]
     ranges = ", ".join(f"{system.name} {system.supported}" for system in systems)
     remedy = (
@@ -143,10 +143,10 @@ def report_unknown_versions(checks: Sequence[Check], *, outside: bool = False) -
     return [warn(AREA, f"unknown versions: {names}", remedy)]
 
 
-def is_older(version: str, than: str) -> bool:
+def is_older(version: str, other_version: str) -> bool:
     """False also if `version` is not a version."""
     numbers = _parse_version(version)
-    return bool(numbers) and numbers < _parse_version(than)
+    return bool(numbers) and numbers < _parse_version(other_version)
 
 
 def _parse_version(version: str) -> tuple[int, ...]:

@@ -65,23 +65,23 @@ class SearchScope:
 
 def child_kinds_in(kinds: Iterable[OrderKind], *places: ChildLocation) -> tuple[Kind, ...]:
     """Returns the Kubernetes kinds of the children that orders of these `kinds` have in these `places`."""
-    declared = (children for kind in kinds for children in kind.children)
-    return tuple(dict.fromkeys(children.resource for children in declared if children.beside in places))
+    declared = (declaration for kind in kinds for declaration in kind.children)
+    return tuple(dict.fromkeys(declaration.resource for declaration in declared if declaration.location in places))
 
 
 async def search(
-    order: OrderKind, places: Sequence[SearchScope], ref: OrderRef, uid: str, gaps: MissingSections
+    order: OrderKind, scopes: Sequence[SearchScope], ref: OrderRef, uid: str, missing_sections: MissingSections
 ) -> list[ExplainedChild]:
-    """Returns the order's children in these places. Failed reads are added to `gaps`."""
+    """Returns the order's children in these places. Failed reads are added to `missing_sections`."""
     marks = order.marks(ref, uid)
-    queries = [(place, kind) for place in places for kind in place.kinds]
-    answers = await asyncio.gather(*(_list_in_scope(place, kind, marks, gaps) for place, kind in queries))
+    queries = [(scope, kind) for scope in scopes for kind in scope.kinds]
+    answers = await asyncio.gather(*(_list_in_scope(scope, kind, marks, missing_sections) for scope, kind in queries))
     children: dict[tuple[str, str, str, str], ExplainedChild] = {}
-    for (place, kind), items in zip(queries, answers, strict=True):
+    for (scope, kind), items in zip(queries, answers, strict=True):
         for item in items:
             meta = Meta.model_validate(item["metadata"])
-            if marks.own(meta) or _is_fetched_secret(order, kind, meta, ref):
-                child = explained_child(kind, place.cluster.name or MANAGEMENT, item)
+            if marks.owns(meta) or _is_fetched_secret(order, kind, meta, ref):
+                child = explained_child(kind, scope.cluster.name or MANAGEMENT, item)
                 children[child.kind, child.cluster, child.namespace, child.name] = child
     return sorted(children.values(), key=lambda child: (child.cluster, child.kind, child.name))
 
@@ -92,14 +92,16 @@ def _is_fetched_secret(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) 
     return kind is SECRET and EXTERNAL_SECRET in child_kinds_in([order], ChildLocation.ORDER) and beside
 
 
-async def _list_in_scope(place: SearchScope, kind: Kind, marks: OwnershipMarks, gaps: MissingSections) -> list[Object]:
-    if place.labelled and any(len(value) > LABEL_LIMIT for value in marks.labels.values()):
+async def _list_in_scope(
+    scope: SearchScope, kind: Kind, marks: OwnershipMarks, missing_sections: MissingSections
+) -> list[Object]:
+    if scope.labelled and any(len(value) > LABEL_LIMIT for value in marks.labels.values()):
         # No object can have a label this long, and the API server would reject it in a selector.
         return []
-    labels = marks.labels if place.labelled else None
-    where = f"namespace {place.namespace}" if place.namespace else "other namespaces"
-    with gaps.reading(f"children in {where}", own_login=not place.cluster.name), suppress(NotServed):
-        listed = await place.cluster.list(kind, place.namespace, labels=labels, metadata_only=kind is SECRET)
+    labels = marks.labels if scope.labelled else None
+    where = f"namespace {scope.namespace}" if scope.namespace else "other namespaces"
+    with missing_sections.reading(f"children in {where}", own_login=not scope.cluster.name), suppress(NotServed):
+        listed = await scope.cluster.list(kind, scope.namespace, labels=labels, metadata_only=kind is SECRET)
         return list(listed["items"])
     return []
 
@@ -139,7 +141,9 @@ def _state_and_message(kind: Kind, child: Child, raw: Object) -> tuple[str, str]
         if (finding := record.finding_of(child)) is not None:
             return "failed", f"{finding.reason} since {rfc3339(finding.since)}"
         return (
-            ("ready", _retention_remark(child)) if korc.up_to_date(child) else ("waiting", korc.latest_message(child))
+            ("ready", _retention_remark(child))
+            if korc.is_up_to_date(child)
+            else ("waiting", korc.latest_message(child))
         )
     ready = find_condition(child.status.conditions, "Ready")
     if ready is None:

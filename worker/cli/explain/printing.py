@@ -31,69 +31,71 @@ _STATE_COLOURS = {"ready": "green", "there": "green", "failed": "red", "deleting
 
 
 async def run(clients: CliClients, *, ref: OrderRef, output: str) -> int:
-    explained = await report.build_report(clients, ref)
-    failure = "\n".join(explained.errors) or ("" if explained.order else _not_found_message(explained))
+    explain_report = await report.build_report(clients, ref)
+    failure = "\n".join(explain_report.errors) or ("" if explain_report.order else _not_found_message(explain_report))
     if output in show.DATA:
-        show.print_data(explained, output, failure)
+        show.print_data(explain_report, output, failure)
     else:
-        print_report(show.console(), explained)
+        print_report(show.console(), explain_report)
     return 1 if failure else 0
 
 
-def print_report(out: Console, explained: ExplainReport) -> None:
-    if explained.order is None:
-        show.paragraph(out, _not_found_message(explained))
+def print_report(console: Console, report: ExplainReport) -> None:
+    if report.order is None:
+        show.paragraph(console, _not_found_message(report))
     else:
-        _print_head(out, explained, explained.order)
-    if explained.conditions:
-        _print_title(out, "Conditions")
-        show.table(out, [_condition_row(condition, explained.conditions) for condition in explained.conditions])
-    _print_remedy(out, explained)
-    if explained.children:
-        _print_title(out, "Children (only those you have permission to read)" if explained.partial else "Children")
-        show.table(out, [_child_row(child, out.width) for child in explained.children])
-    if explained.run:
-        _print_run(out, explained.run)
-    for problem in explained.problems:
+        _print_head(console, report, report.order)
+    if report.conditions:
+        _print_title(console, "Conditions")
+        show.table(console, [_condition_row(condition, report.conditions) for condition in report.conditions])
+    _print_remedy(console, report)
+    if report.children:
+        _print_title(console, "Children (only those you have permission to read)" if report.partial else "Children")
+        show.table(console, [_child_row(child, console.width) for child in report.children])
+    if report.run:
+        _print_run(console, report.run)
+    for problem in report.problems:
         print_stderr(problem)
 
 
-def _print_title(out: Console, title: str) -> None:
-    out.print()
-    show.paragraph(out, title, "bold")
+def _print_title(console: Console, title: str) -> None:
+    console.print()
+    show.paragraph(console, title, "bold")
 
 
-def _not_found_message(explained: ExplainReport) -> str:
-    fact = "could not be read" if report.ORDER_PART in explained.failed else "order not found"
-    if explained.children:
+def _not_found_message(explain_report: ExplainReport) -> str:
+    fact = "could not be read" if report.ORDER_PART in explain_report.failed else "order not found"
+    if explain_report.children:
         fact += " (its child objects are listed below)"
-    return f"{explained.workflow_id}: {fact}{lookup.did_you_mean(explained.suggestions)}"
+    return f"{explain_report.workflow_id}: {fact}{lookup.did_you_mean(explain_report.suggestions)}"
 
 
-def _print_head(out: Console, explained: ExplainReport, order: Order) -> None:
-    show.paragraph(out, f"{explained.workflow_id} is {_describe_state(order)}", "bold")
+def _print_head(console: Console, report: ExplainReport, order: Order) -> None:
+    show.paragraph(console, f"{report.workflow_id} is {_describe_state(order)}", "bold")
     names_plane = order.control_plane and order.kind != CONTROL_PLANE.kind
     origin = f"ControlPlane {order.control_plane}, order created" if names_plane else "created"
     place = "" if order.cluster == MANAGEMENT else f", on cluster {order.cluster}"
-    show.paragraph(out, f"{origin} {age(order.created)} ago{place}")
-    if credential := explained.credential:
-        show.paragraph(out, f"credential: {_describe_credential(credential)}")
+    show.paragraph(console, f"{origin} {age(order.created)} ago{place}")
+    if credential := report.credential:
+        show.paragraph(console, f"credential: {_describe_credential(credential)}")
         if credential.expiring and credential.expires:
-            show.paragraph(out, _expiry_warning(credential.expires, order), "yellow")
+            show.paragraph(console, _expiry_warning(credential.expires, order), "yellow")
     if quotas := order.status.get("quotas"):
-        show.paragraph(out, f"quotas: {describe_quotas(quotas)}")
-    for workload in explained.stale_workloads:
-        show.paragraph(out, f"{workload.message}.", "yellow")
-        show.paragraph(out, f"-> {workload.remedy}", "bold")
-    for check in explained.skipped:
-        show.paragraph(out, f"skipped: {check}", "dim")
-    if explained.run and explained.run.stuck:
+        show.paragraph(console, f"quotas: {describe_quotas(quotas)}")
+    for workload in report.stale_workloads:
+        show.paragraph(console, f"{workload.message}.", "yellow")
+        show.paragraph(console, f"-> {workload.remedy}", "bold")
+    for check in report.skipped:
+        show.paragraph(console, f"skipped: {check}", "dim")
+    if report.run and report.run.stuck:
         stuck = "The order's workflow is stuck, so its status may be stale, and updates and deletion are blocked."
-        show.paragraph(out, f"{stuck} {runs.UNSTICK}", "yellow")
-    if explained.unserved:
-        show.paragraph(out, f"The order has no running workflow, so its status may be stale. {runs.RESTART}", "yellow")
+        show.paragraph(console, f"{stuck} {runs.UNSTICK}", "yellow")
+    if report.unserved:
         show.paragraph(
-            out,
+            console, f"The order has no running workflow, so its status may be stale. {runs.RESTART}", "yellow"
+        )
+        show.paragraph(
+            console,
             "If `c5c3-orders run` manages this order, TEMPORAL_ADDRESS may point to the wrong Temporal server.",
             "yellow",
         )
@@ -141,17 +143,17 @@ def _quotes_another_condition(condition: ExplainedCondition, conditions: Sequenc
     return condition.type == READY and any(message in condition.message for message in messages)
 
 
-def _print_remedy(out: Console, explained: ExplainReport) -> None:
+def _print_remedy(console: Console, report: ExplainReport) -> None:
     """Prints the general remedy for the order's main reason, unless the condition's message has a specific remedy."""
-    if explained.order is None or explained.order.reason in (NOT_ALL_READY, DELETING):
+    if report.order is None or report.order.reason in (NOT_ALL_READY, DELETING):
         # Print nothing, because the advice for these two reasons is to read the conditions, which are already shown.
         return
-    for condition in explained.conditions:
-        if condition.reason != explained.order.reason or not condition.help:
+    for condition in report.conditions:
+        if condition.reason != report.order.reason or not condition.help:
             continue
         if not condition.message_has_remedy:
-            _print_title(out, "What to do (for the platform team)" if condition.who == "platform" else "What to do")
-            show.paragraph(out, condition.help)
+            _print_title(console, "What to do (for the platform team)" if condition.who == "platform" else "What to do")
+            show.paragraph(console, condition.help)
         return
 
 
@@ -169,23 +171,25 @@ def _child_row(child: ExplainedChild, width: int) -> Row:
     return Row([styled(child.kind), state, styled(age(child.created))], [styled(text) for text in paragraphs])
 
 
-def _print_run(out: Console, run: ExplainedRun) -> None:
-    _print_title(out, f"Workflow run ({run.workflow_type}, {run.status.lower()}, started {age(run.started)} ago)")
+def _print_run(console: Console, run: ExplainedRun) -> None:
+    _print_title(console, f"Workflow run ({run.workflow_type}, {run.status.lower()}, started {age(run.started)} ago)")
     if run.link:
-        show.paragraph(out, run.link)
+        show.paragraph(console, run.link)
     for step in run.pending:
-        show.paragraph(out, _describe_pending_step(step))
+        show.paragraph(console, _describe_pending_step(step))
     if run.untaken is not None:
-        show.paragraph(out, f"no worker has picked up the next task for {age(run.untaken)}: run `c5c3-orders doctor`")
+        show.paragraph(
+            console, f"no worker has picked up the next task for {age(run.untaken)}: run `c5c3-orders doctor`"
+        )
     elif run.stuck:
-        show.paragraph(out, "stuck because its workflow task is failing")
+        show.paragraph(console, "stuck because its workflow task is failing")
     elif not run.pending and run.status == "Running":
-        show.paragraph(out, "idle until a dependency changes or a scheduled action is due")
+        show.paragraph(console, "idle until a dependency changes or a scheduled action is due")
     queued = {step.name for step in run.pending if step.queued}
     for reconciliation in run.passes:
         causes = ", ".join(reconciliation.causes) or "polling"
-        _print_title(out, f"Reconciliation {age(reconciliation.at)} ago, triggered by: {causes}")
-        show.table(out, [_step_row(step, is_queued=step.name in queued) for step in reconciliation.steps])
+        _print_title(console, f"Reconciliation {age(reconciliation.at)} ago, triggered by: {causes}")
+        show.table(console, [_step_row(step, is_queued=step.name in queued) for step in reconciliation.steps])
 
 
 def _step_row(step: ExplainedStep, *, is_queued: bool) -> Row:

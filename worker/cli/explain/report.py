@@ -91,20 +91,20 @@ async def build_report(clients: CliClients, ref: OrderRef) -> ExplainReport:
     """Returns the report. Raises if an order of the management cluster cannot be read; other errors are in `unread`."""
     clusters = await clients.clusters()
     kind = clients.registry[ref.kind]
-    gaps = MissingSections()
-    home, raw, order = await _read_order(clients, ref, gaps)
+    missing_sections = MissingSections()
+    order_cluster, raw, order = await _read_order(clients, ref, missing_sections)
     its_children, (run, has_no_open_run), (workloads, skipped) = await asyncio.gather(
-        _find_children(kind, clusters, home, ref, raw, gaps),
-        _find_latest_run(clients, ref, order, gaps),
+        _find_children(kind, clusters, order_cluster, ref, raw, missing_sections),
+        _find_latest_run(clients, ref, order, missing_sections),
         _find_stale_workloads(clients, order),
     )
-    if _PLANE_PART in gaps.hidden:
+    if _PLANE_PART in missing_sections.hidden:
         suggestions.limit_to_tenant_commands(ref.namespace)
-    if run is None and _PLANE_PART in gaps.hidden:
+    if run is None and _PLANE_PART in missing_sections.hidden:
         # Do not claim that the workflow is missing. The kubeconfig may point to a target cluster, whose orders have
         # different workflow IDs.
         has_no_open_run = False
-    is_absent = raw is None and ORDER_PART not in gaps.failed
+    is_absent = raw is None and ORDER_PART not in missing_sections.failed
     return ExplainReport(
         workflow_id=ref.workflow_id,
         order=order,
@@ -114,29 +114,29 @@ async def build_report(clients: CliClients, ref: OrderRef) -> ExplainReport:
         skipped=skipped,
         children=tuple(its_children),
         run=run,
-        unread=gaps.lines,
+        unread=missing_sections.lines,
         suggestions=await lookup.similar_orders(clients, ref) if is_absent else (),
-        failed=tuple(gaps.failed),
-        errors=gaps.errors,
-        problems=gaps.problems,
-        partial=bool(gaps.hidden),
+        failed=tuple(missing_sections.failed),
+        errors=missing_sections.errors,
+        problems=missing_sections.problems,
+        partial=bool(missing_sections.hidden),
         unserved=has_no_open_run and order is not None and order.needs_run,
     )
 
 
 async def _read_order(
-    clients: CliClients, ref: OrderRef, gaps: MissingSections
+    clients: CliClients, ref: OrderRef, missing_sections: MissingSections
 ) -> tuple[Cluster, Object | None, Order | None]:
     """Returns the order's cluster, its object and its summary."""
     resource = clients.kinds[ref.kind]
     # Continue if a target cluster is unreachable, because the report can still show the workflow and the children on
     # the management cluster.
-    with gaps.reading(ORDER_PART, own_login=False) if ref.cluster else nullcontext():
-        home = await lookup.home(clients, ref)
-        raw = await home.get(resource, ref.namespace, ref.name)
+    with missing_sections.reading(ORDER_PART, own_login=False) if ref.cluster else nullcontext():
+        order_cluster = await lookup.home(clients, ref)
+        raw = await order_cluster.get(resource, ref.namespace, ref.name)
         if raw is None:
-            return home, None, None
-        return home, raw, orders.order_of(resource, ref.cluster or MANAGEMENT, raw)
+            return order_cluster, None, None
+        return order_cluster, raw, orders.order_of(resource, ref.cluster or MANAGEMENT, raw)
     return (await clients.clusters()).management, None, None
 
 
@@ -196,41 +196,50 @@ def _explained_condition(condition: Condition, ref: OrderRef, raw: Object) -> Ex
 
 
 async def _find_children(
-    kind: OrderKind, clusters: Clusters, home: Cluster, ref: OrderRef, raw: Object | None, gaps: MissingSections
+    kind: OrderKind,
+    clusters: Clusters,
+    order_cluster: Cluster,
+    ref: OrderRef,
+    raw: Object | None,
+    missing_sections: MissingSections,
 ) -> list[ExplainedChild]:
     if raw is None:
         # The order does not exist, so its ControlPlane is unknown. Search all namespaces for its children.
-        places = [children.management_scope(kind, clusters.management, None)]
+        scopes = [children.management_scope(kind, clusters.management, None)]
     else:
-        places = await _plane_search_scopes(kind, clusters, raw, gaps)
-    places.append(
-        children.SearchScope(home, ref.namespace, children.child_kinds_in([kind], ChildLocation.ORDER), labelled=False)
+        scopes = await _plane_search_scopes(kind, clusters, raw, missing_sections)
+    scopes.append(
+        children.SearchScope(
+            order_cluster, ref.namespace, children.child_kinds_in([kind], ChildLocation.ORDER), labelled=False
+        )
     )
-    return await children.search(kind, places, ref, raw["metadata"]["uid"] if raw else "", gaps)
+    return await children.search(kind, scopes, ref, raw["metadata"]["uid"] if raw else "", missing_sections)
 
 
 async def _plane_search_scopes(
-    kind: OrderKind, clusters: Clusters, raw: Object, gaps: MissingSections
+    kind: OrderKind, clusters: Clusters, raw: Object, missing_sections: MissingSections
 ) -> list[children.SearchScope]:
     """Returns where the order's children may be beside its plane, and beside that plane's Keystone."""
     management = clusters.management
     namespace, name = plane_of(raw)
-    places = [children.management_scope(kind, management, namespace)]
-    plane = await _read_plane(management, namespace, name, gaps)
+    scopes = [children.management_scope(kind, management, namespace)]
+    plane = await _read_plane(management, namespace, name, missing_sections)
     if plane is None:
-        return places
+        return scopes
     if plane.keystone_namespace != namespace:
-        places.append(children.management_scope(kind, management, plane.keystone_namespace))
+        scopes.append(children.management_scope(kind, management, plane.keystone_namespace))
     beside_keystone = children.child_kinds_in([kind], ChildLocation.KEYSTONE)
     if beside_keystone and plane.keystone_cluster:
-        with gaps.reading("Keystone's cluster"):
+        with missing_sections.reading("Keystone's cluster"):
             cluster = await clusters.get(plane.keystone_cluster)
-            places.append(children.SearchScope(cluster, plane.keystone_namespace, beside_keystone))
-    return places
+            scopes.append(children.SearchScope(cluster, plane.keystone_namespace, beside_keystone))
+    return scopes
 
 
-async def _read_plane(management: Cluster, namespace: str, name: str, gaps: MissingSections) -> ControlPlane | None:
-    with gaps.reading(_PLANE_PART):
+async def _read_plane(
+    management: Cluster, namespace: str, name: str, missing_sections: MissingSections
+) -> ControlPlane | None:
+    with missing_sections.reading(_PLANE_PART):
         # Replace an empty name with a placeholder, because the request would otherwise list all ControlPlanes.
         if raw := await management.get(CONTROL_PLANE, namespace, name or "-"):
             return ControlPlane.model_validate(raw)
@@ -238,7 +247,7 @@ async def _read_plane(management: Cluster, namespace: str, name: str, gaps: Miss
 
 
 async def _find_latest_run(
-    clients: CliClients, ref: OrderRef, order: Order | None, gaps: MissingSections
+    clients: CliClients, ref: OrderRef, order: Order | None, missing_sections: MissingSections
 ) -> tuple[ExplainedRun | None, bool]:
     """Returns the order's newest run or None, and whether it is certain that the order has no open run.
 
@@ -256,7 +265,7 @@ async def _find_latest_run(
                 if isinstance(error, TimeoutError)
                 else describe_error(error)
             )
-            gaps.notes.append(f"workflow steps are not shown: {why}")
+            missing_sections.notes.append(f"workflow steps are not shown: {why}")
         return None, False
     if run is None:
         return None, is_named
@@ -267,7 +276,7 @@ async def _find_latest_run(
         return None, False
     serves_another = not is_proven and order is not None and bool(run.order_uids)
     if serves_another and run.status == "Running":
-        gaps.notes.append(
+        missing_sections.notes.append(
             f"workflow steps are not shown: the workflow in Temporal at {address} belongs to a different order"
             " with the same name"
         )

@@ -137,9 +137,9 @@ async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> Explai
     )
 
 
-def _task_waiting_since(described: DescribeWorkflowExecutionResponse) -> datetime | None:
+def _task_waiting_since(description: DescribeWorkflowExecutionResponse) -> datetime | None:
     """Returns since when the run's next task has been waiting for a worker. None if no task waits."""
-    task = described.pending_workflow_task
+    task = description.pending_workflow_task
     waits = task.state == PendingWorkflowTaskState.PENDING_WORKFLOW_TASK_STATE_SCHEDULED
     return task.original_scheduled_time.ToDatetime(UTC) if waits else None
 
@@ -196,13 +196,13 @@ def _describe_trigger(event: HistoryEvent) -> list[str]:
 
 
 async def _explain_step(
-    client: Client, scheduled: HistoryEvent, end: HistoryEvent | None, attempts: int
+    client: Client, scheduled_event: HistoryEvent, end: HistoryEvent | None, attempts: int
 ) -> ExplainedStep:
-    attributes = scheduled.activity_task_scheduled_event_attributes
-    at = _to_datetime(scheduled.event_time)
+    attributes = scheduled_event.activity_task_scheduled_event_attributes
+    at = _to_datetime(scheduled_event.event_time)
     summary = ""
-    if scheduled.user_metadata.HasField("summary"):
-        (summary,) = await client.data_converter.decode([scheduled.user_metadata.summary], [str])
+    if scheduled_event.user_metadata.HasField("summary"):
+        (summary,) = await client.data_converter.decode([scheduled_event.user_metadata.summary], [str])
     step = ExplainedStep(name=attributes.activity_type.name, summary=summary, at=at, attempts=attempts)
     if end is None:
         return step
@@ -277,8 +277,8 @@ async def _failure_message(client: Client, failure: Failure) -> str:
     return str(getattr(error, "message", None) or error)
 
 
-def _to_datetime(stamp: Timestamp) -> datetime:
-    return stamp.ToDatetime(UTC)
+def _to_datetime(timestamp: Timestamp) -> datetime:
+    return timestamp.ToDatetime(UTC)
 
 
 async def pollers(client: Client, task_queue: str | TaskQueue) -> list[PollerInfo]:

@@ -97,7 +97,7 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
     )
 
 
-def of_entry(entry: Mapping[str, Any], ca_file: str) -> AdminCloud:
+def cloud_from_entry(entry: Mapping[str, Any], ca_file: str) -> AdminCloud:
     """Returns the login of one cloud in a Secret's clouds.yaml. Its paths, plugins and profiles are ignored."""
     auth = _auth_fields(entry)
     auth_url = with_v3_path(auth.pop("auth_url", ""))

@@ -48,7 +48,7 @@ class KeystoneLister:
         self._session = session
         self.url = url
 
-    def one(self, noun: str, id_: str) -> Row | None:
+    def get(self, noun: str, id_: str) -> Row | None:
         """Returns one project, user or other resource by its id. None if it does not exist."""
         try:
             return dict(self._get(f"/{noun}s/{quote(id_, safe='')}", {}, noun)[noun])
@@ -57,7 +57,7 @@ class KeystoneLister:
                 return None
             raise
 
-    def all(self, path: str, *, key: str = "", **filters: str) -> list[Row]:
+    def list_all(self, path: str, *, key: str = "", **filters: str) -> list[Row]:
         """Returns a whole list, or raises ListTruncated.
 
         `key` is the field with the rows, if that is not the end of the path.
@@ -72,15 +72,15 @@ class KeystoneLister:
             raise ListTruncated(path, page[key])
         return list(page[key])
 
-    def below(self, noun: str, id_: str, collection: str) -> list[Row]:
+    def list_related(self, noun: str, id_: str, collection: str) -> list[Row]:
         """Returns a list that belongs to one user or group, such as `/groups/ID/users`.
 
         The result is empty if the user or group has just been deleted.
         """
         try:
-            return self.all(f"/{noun}s/{quote(id_, safe='')}/{collection}")
+            return self.list_all(f"/{noun}s/{quote(id_, safe='')}/{collection}")
         except KeystoneRequestError as error:
-            if error.status == 404 and self.one(noun, id_) is None:
+            if error.status == 404 and self.get(noun, id_) is None:
                 return []
             raise
 

@@ -16,7 +16,7 @@ from activities.clients.openstack.authentication import (
     VerifyingAdapter,
     auth_plugin,
     innermost_error_text,
-    is_keystones_refusal,
+    is_keystone_rejection,
 )
 from worker.cli.keystone.config import INTERFACES, SECRETS, AdminCloud
 from worker.cli.keystone.loader import QUOTE
@@ -183,7 +183,7 @@ def connect(cloud: AdminCloud, seconds: float = _SECONDS) -> tuple[Session, Acce
     except exceptions.MissingAuthMethods:
         raise CommandError("Keystone requires a second factor for this user: use an application credential") from None
     except exceptions.HttpError as error:
-        if is_keystones_refusal(error):
+        if is_keystone_rejection(error):
             raise LoginRejected(
                 f"Keystone at {url} rejected the credential: {_advice_after_rejection(cloud, error)}"
             ) from None

@@ -33,7 +33,7 @@ async def record_of(management: Cluster, plane: ControlPlane) -> probed_login.Pr
 
 
 @asynccontextmanager
-async def korcs_cloud(management: Cluster, plane: ControlPlane) -> AsyncIterator[AdminCloud]:
+async def korc_admin_cloud(management: Cluster, plane: ControlPlane) -> AsyncIterator[AdminCloud]:
     """Yields the credential that K-ORC uses for the ControlPlane. Raises CommandError."""
     name = plane.managed_cred_ref["secretName"]
     secret = await management.get(SECRET, plane.namespace, name)
@@ -51,7 +51,7 @@ async def admin_session(management: Cluster, plane: ControlPlane) -> AsyncIterat
         raise CommandError("the ControlPlane's admin credential is not ready")
     if record := await record_of(management, plane):
         plane = probed_login.with_verified_credential(plane, record)
-    async with korcs_cloud(management, plane) as cloud:
+    async with korc_admin_cloud(management, plane) as cloud:
         session, _ = await asyncio.to_thread(login.connect, cloud, _LOGIN_SECONDS)
         with closing(session.session):
             yield session, cloud.auth_url
@@ -64,7 +64,7 @@ def cloud_in(encoded: Mapping[str, str], cloud_name: str) -> Iterator[AdminCloud
     with NamedTemporaryFile(suffix=".crt") as authority:
         authority.write(data.get(CACERT, b""))
         authority.flush()
-        cloud = config.of_entry(_entry(data, cloud_name), authority.name if data.get(CACERT) else "")
+        cloud = config.cloud_from_entry(_entry(data, cloud_name), authority.name if data.get(CACERT) else "")
         yield replace(cloud, from_secret=True)
 
 

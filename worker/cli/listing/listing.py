@@ -23,49 +23,49 @@ async def run(
     clients: CliClients, *, selection: Selection, not_ready: bool, reason: str | None, follow: bool, output: str
 ) -> int:
     wanted = Filter(selection, not_ready, reason or "")
-    unfiltered = await selecting.list_selected(clients, selection)
-    listed = unfiltered.model_copy(update={"orders": tuple(filter(wanted.matches, unfiltered.orders))})
-    if follow and listed.answered:
-        selecting.report_unread(listed, selection, clients.settings)
-        printer = watch.EventPrinter(listed.orders, output, selection.namespace)
-        changes = watch.OrderWatch(await clients.clusters(), listed, wanted.matches, printer.show)
+    all_orders = await selecting.list_selected(clients, selection)
+    order_list = all_orders.model_copy(update={"orders": tuple(filter(wanted.matches, all_orders.orders))})
+    if follow and order_list.answered:
+        selecting.report_unread(order_list, selection, clients.settings)
+        printer = watch.EventPrinter(order_list.orders, output, selection.namespace)
+        changes = watch.OrderWatch(await clients.clusters(), order_list, wanted.matches, printer.show)
         await changes.run(partial(selecting.sources, clients, selection))
 
-    absent = [await _not_found(clients, selection, kind, name) for kind, name in _absent_names(selection, unfiltered)]
+    absent = [await _not_found(clients, selection, kind, name) for kind, name in _absent_names(selection, all_orders)]
     if output in show.DATA:
-        unread = [failure.sentence for failure in listed.unread if listed.failed]
-        show.print_data(listed, output, "\n".join([*unread, *absent]))
+        unread = [failure.sentence for failure in order_list.unread if order_list.failed]
+        show.print_data(order_list, output, "\n".join([*unread, *absent]))
     else:
         if output == "name":
-            for order in listed.orders:
+            for order in order_list.orders:
                 print(order.kubectl_name(selection.namespace))
-        elif listed.orders:
-            print_table(show.console(uncut=output == "wide"), listed.orders)
-        elif listed.answered and not absent:
-            print(_no_orders_message(selection, unfiltered))
-        selecting.report_unread(listed, selection, clients.settings)
+        elif order_list.orders:
+            print_table(show.console(unlimited_width=output == "wide"), order_list.orders)
+        elif order_list.answered and not absent:
+            print(_no_orders_message(selection, all_orders))
+        selecting.report_unread(order_list, selection, clients.settings)
     for message in absent:
         print_stderr(f"error: {message}")
-    return 1 if listed.failed or absent else 0
+    return 1 if order_list.failed or absent else 0
 
 
-def print_table(out: Console, orders: Sequence[Order]) -> None:
+def print_table(console: Console, orders: Sequence[Order]) -> None:
     rows = [row_of(order) for order in orders]
-    table = Table(rows, out.width)
+    table = Table(rows, console.width)
     lines = [table.header(), *(line for row in rows for line in table.render(row))]
-    out.print(*lines, sep="\n", soft_wrap=True)
+    console.print(*lines, sep="\n", soft_wrap=True)
 
 
-def _absent_names(selection: Selection, unfiltered: OrderList) -> list[tuple[str, str]]:
+def _absent_names(selection: Selection, all_orders: OrderList) -> list[tuple[str, str]]:
     """Returns kind and name of each order that was named and does not exist."""
-    if not unfiltered.answered:
+    if not all_orders.answered:
         return []
-    return sorted(selection.names - {(order.kind, order.name) for order in unfiltered.orders})
+    return sorted(selection.names - {(order.kind, order.name) for order in all_orders.orders})
 
 
-def _no_orders_message(selection: Selection, unfiltered: OrderList) -> str:
+def _no_orders_message(selection: Selection, all_orders: OrderList) -> str:
     # Do not count another operator's ControlPlanes, because they are hidden unless the user names the kind.
-    candidates = [order for order in unfiltered.orders if selection.kinds or not order.foreign]
+    candidates = [order for order in all_orders.orders if selection.kinds or not order.foreign]
     if selection.labels or candidates:
         return f"no orders{selection.in_namespace} match"
     return f"no orders{selection.in_namespace}"

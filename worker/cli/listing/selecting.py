@@ -42,46 +42,46 @@ def _is_of_plane(order: Order, plane: str) -> bool:
 
 async def list_selected(clients: CliClients, selection: Selection) -> OrderList:
     """Lists the selected kinds, clusters, namespace and labels. The caller applies a `Filter` for the rest."""
-    listed = await orders.list_orders(await clients.clusters(), *_scope(clients, selection))
+    order_list = await orders.list_orders(await clients.clusters(), *_scope(clients, selection))
     if selection.kinds:
-        return listed
-    unread = tuple(failure for failure in listed.unread if not _is_expected(clients, failure))
-    return listed.model_copy(update={"unread": unread})
+        return order_list
+    unread = tuple(failure for failure in order_list.unread if not _is_expected(clients, failure))
+    return order_list.model_copy(update={"unread": unread})
 
 
 async def sources(clients: CliClients, selection: Selection) -> tuple[list[OrderSource], list[FailedList]]:
     return await orders.sources(await clients.clusters(), *_scope(clients, selection))
 
 
-def report_unread(listed: OrderList, selection: Selection, given: CommandLineSettings) -> None:
+def report_unread(order_list: OrderList, selection: Selection, cli_settings: CommandLineSettings) -> None:
     """Prints a line for each failure, and one line each for the missing CRDs and for what the user may not list."""
     hidden = []
     undefined = []
-    for failure in listed.unread:
+    for failure in order_list.unread:
         if failure.forbidden:
             hidden.append("target clusters" if failure.what == TARGETS else failure.what)
         elif failure.unserved and failure.cluster == MANAGEMENT:
             undefined.append(failure.what)
         else:
             print_stderr(failure.error_line)
-    if undefined and listed.answered:
+    if undefined and order_list.answered:
         # Some CRDs exist, so the operator is installed. Do not suggest `install`, which would replace its role bindings
         # if it runs in another namespace.
         print_stderr(
             f"error: the CRDs for {', '.join(undefined)} are not installed. `c5c3-orders doctor` shows the fix"
         )
     elif undefined:
-        serve = given.serve_planes or "NAMESPACE"
-        command = settings.install_command(serve, given.operator_namespace)
+        serve = cli_settings.serve_planes or "NAMESPACE"
+        command = settings.install_command(serve, cli_settings.operator_namespace)
         print_stderr(f"error: the order CRDs are not installed. Install the Helm chart, or run: {command}")
     if not hidden:
         return
-    if not listed.answered and selection.namespace:
+    if not order_list.answered and selection.namespace:
         print_stderr(
             f"error: you do not have permission to list these orders{selection.in_namespace}. Check the namespace name,"
             " or ask for access"
         )
-    elif not listed.answered:
+    elif not order_list.answered:
         print_stderr(
             "error: you do not have permission to list these orders. Use -n NAMESPACE with a namespace that you have"
             " access to"
@@ -91,16 +91,16 @@ def report_unread(listed: OrderList, selection: Selection, given: CommandLineSet
         print_stderr(f"not shown, because you have no access: {', '.join(hidden)}")
 
 
-def _is_expected(clients: CliClients, unread: FailedList) -> bool:
+def _is_expected(clients: CliClients, failed_list: FailedList) -> bool:
     """True if this failure is normal for a tenant, so that it is reported only if the user asked for that kind.
 
     A tenant may not list ControlPlanes, and a target cluster lacks the CRDs of some kinds.
     """
-    if unread.forbidden:
-        return unread.what == CONTROL_PLANE.plural
+    if failed_list.forbidden:
+        return failed_list.what == CONTROL_PLANE.plural
     # The kubeconfig may point to a target cluster, where the management-only CRDs are expected to be missing.
     only_on_management = [kind.plural for kind in clients.kinds.values() if not kind.on_targets]
-    return unread.unserved and unread.what in only_on_management
+    return failed_list.unserved and failed_list.what in only_on_management
 
 
 def _scope(clients: CliClients, selection: Selection) -> tuple[list[Kind], str | None, str, str]:

@@ -25,23 +25,23 @@ _SHORT_KINDS = {kind: short for short, kind in SHORT_NAMES.items()}
 
 
 class _Layout(NamedTuple):
-    """One way to fit the table into the terminal: `without` some columns, and perhaps with short names of kinds.
+    """One way to fit the table into the terminal: without `hidden_columns`, and perhaps with short names of kinds.
 
     If REASON or MESSAGE is left out, its text is printed below the row.
     """
 
-    without: tuple[str, ...] = ()
+    hidden_columns: tuple[str, ...] = ()
     short_kinds: bool = False
 
 
 _LAYOUTS = (
     _Layout(),
-    _Layout(without=("PLANE",)),
-    _Layout(without=("MESSAGE",)),
-    _Layout(without=("MESSAGE", "PLANE")),
-    _Layout(without=("MESSAGE", "PLANE"), short_kinds=True),
-    _Layout(without=("MESSAGE", "PLANE", "REASON")),
-    _Layout(without=("MESSAGE", "PLANE", "REASON"), short_kinds=True),
+    _Layout(hidden_columns=("PLANE",)),
+    _Layout(hidden_columns=("MESSAGE",)),
+    _Layout(hidden_columns=("MESSAGE", "PLANE")),
+    _Layout(hidden_columns=("MESSAGE", "PLANE"), short_kinds=True),
+    _Layout(hidden_columns=("MESSAGE", "PLANE", "REASON")),
+    _Layout(hidden_columns=("MESSAGE", "PLANE", "REASON"), short_kinds=True),
 )
 
 
@@ -101,7 +101,7 @@ class Table:
         return {
             title: max([len(title), *(len(_cell(row, title, layout)) for row in rows)])
             for title in self._titles
-            if title not in layout.without
+            if title not in layout.hidden_columns
         }
 
     def _fits(self, rows: Sequence[Row], layout: _Layout) -> bool:

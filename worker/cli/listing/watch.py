@@ -35,14 +35,14 @@ class OrderEvent(Model):
 class EventPrinter:
     """Prints the first list, and then events. A row that does not fit the columns so far begins a new table."""
 
-    def __init__(self, first: Sequence[Order], output: str, namespace: str) -> None:
+    def __init__(self, initial_orders: Sequence[Order], output: str, namespace: str) -> None:
         self._output = output
         self._namespace = namespace
-        self._out = show.console(uncut=output == "wide")
-        self._table = Table([row_of(order) for order in first], self._out.width)
+        self._out = show.console(unlimited_width=output == "wide")
+        self._table = Table([row_of(order) for order in initial_orders], self._out.width)
         if output in ("text", "wide"):
             self._out.print(self._table.header())
-        for order in first:
+        for order in initial_orders:
             self.show(OrderEvent(type="ADDED", order=order))
 
     def show(self, event: OrderEvent) -> None:
@@ -64,21 +64,21 @@ class EventPrinter:
 
 
 class OrderWatch:
-    """Reports changes after a first list. An order that stops being `wanted` is reported one last time."""
+    """Reports changes after a first list. An order that no longer `matches` is reported one last time."""
 
     def __init__(
         self,
         clusters: Clusters,
-        first: OrderList,
-        wanted: Callable[[Order], bool],
+        initial_orders: OrderList,
+        matches: Callable[[Order], bool],
         report: Callable[[OrderEvent], None],
     ) -> None:
         self._clusters = clusters
-        self._wanted = wanted
+        self._matches = matches
         self._report = report
-        self._known: dict[OrderRef, Order] = {order.ref: order for order in first.orders}
+        self._known: dict[OrderRef, Order] = {order.ref: order for order in initial_orders.orders}
         self._events: asyncio.Queue[OrderEvent] = asyncio.Queue()
-        self._failing = {failure.cluster for failure in first.unread if not failure.forbidden}
+        self._failing = {failure.cluster for failure in initial_orders.unread if not failure.forbidden}
 
     async def run(self, discover: Callable[[], Awaitable[tuple[list[OrderSource], list[FailedList]]]]) -> None:
         """Runs until it is cancelled."""
@@ -114,10 +114,10 @@ class OrderWatch:
                 listed = await cluster.list(source.kind, source.namespace, labels=source.selector)
                 version = listed["metadata"]["resourceVersion"]
             except Exception as error:
-                unread = orders.failed_list(source.cluster, source.kind.plural, error)
-                if unread.forbidden:
+                failed_list = orders.failed_list(source.cluster, source.kind.plural, error)
+                if failed_list.forbidden:
                     return
-                self._handle_failure(unread)
+                self._handle_failure(failed_list)
                 list_has_failed = True
             else:
                 if list_has_failed and source.cluster in self._failing:
@@ -135,31 +135,31 @@ class OrderWatch:
         async with aclosing(events):
             async for event in events:
                 if event["type"] != "BOOKMARK":
-                    self._handle_change(source.order(event["object"]), deleted=event["type"] == "DELETED")
+                    self._handle_change(source.order(event["object"]), is_deleted=event["type"] == "DELETED")
 
-    def _handle_list(self, source: OrderSource, listed: Sequence[Order]) -> None:
-        uids = {order.uid for order in listed}
+    def _handle_list(self, source: OrderSource, listed_orders: Sequence[Order]) -> None:
+        uids = {order.uid for order in listed_orders}
         gone = [order for order in self._known.values() if source.covers(order) and order.uid not in uids]
         for order in gone:
-            self._handle_change(order, deleted=True)
-        for order in listed:
-            self._handle_change(order, deleted=False)
+            self._handle_change(order, is_deleted=True)
+        for order in listed_orders:
+            self._handle_change(order, is_deleted=False)
 
-    def _handle_change(self, order: Order, *, deleted: bool) -> None:
+    def _handle_change(self, order: Order, *, is_deleted: bool) -> None:
         before = self._known.pop(order.ref, None)
-        if not deleted and self._wanted(order):
+        if not is_deleted and self._matches(order):
             self._known[order.ref] = order
         elif before is None:
             # Emit no event, because the order was never shown.
             return
-        if deleted:
+        if is_deleted:
             self._events.put_nowait(OrderEvent(type="DELETED", order=order))
         elif before is None:
             self._events.put_nowait(OrderEvent(type="ADDED", order=order))
         elif before.model_dump() != order.model_dump():
             self._events.put_nowait(OrderEvent(type="MODIFIED", order=order))
 
-    def _handle_failure(self, unread: FailedList) -> None:
-        if not unread.forbidden and unread.cluster not in self._failing:
-            self._failing.add(unread.cluster)
-            print_stderr(f"{unread.error_line}; retrying")
+    def _handle_failure(self, failed_list: FailedList) -> None:
+        if not failed_list.forbidden and failed_list.cluster not in self._failing:
+            self._failing.add(failed_list.cluster)
+            print_stderr(f"{failed_list.error_line}; retrying")

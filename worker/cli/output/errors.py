@@ -14,10 +14,13 @@ from worker.cli.output.suggestions import with_cluster_options
 
 
 class CommandError(click.ClickException):
-    """The command has failed. `message` gives the reason, and `more` further reasons, each printed on its own line."""
+    """The command has failed.
 
-    def __init__(self, message: str, exit_code: int = 1, more: Sequence[str] = ()) -> None:
-        self.lines = (message, *more)
+    `message` gives the reason, and `extra_lines` further reasons, each printed on its own line.
+    """
+
+    def __init__(self, message: str, exit_code: int = 1, extra_lines: Sequence[str] = ()) -> None:
+        self.lines = (message, *extra_lines)
         super().__init__("\n".join(self.lines))
         self.code = exit_code
 

@@ -10,7 +10,7 @@ def qualified_namespace(namespace: str, cluster: str) -> str:
     return f"{namespace}@{cluster}" if cluster else namespace
 
 
-def join_truncated(names: Sequence[str], most: int = 5) -> str:
+def join_truncated(names: Sequence[str], limit: int = 5) -> str:
     """Joins the first names, and counts the others: `a, b and 3 more`."""
-    first = ", ".join(names[:most])
-    return f"{first} and {len(names) - most} more" if len(names) > most else first
+    first = ", ".join(names[:limit])
+    return f"{first} and {len(names) - limit} more" if len(names) > limit else first

@@ -49,16 +49,16 @@ class Row(NamedTuple):
     paragraphs: Sequence[Text]
 
 
-def console(*, uncut: bool = False) -> Console:
+def console(*, unlimited_width: bool = False) -> Console:
     """Returns a console for stdout, as wide as COLUMNS or else the terminal.
 
-    The width is unlimited with `uncut`, and for a pipe or a file without COLUMNS.
+    The width is unlimited with `unlimited_width`, and for a pipe or a file without COLUMNS.
     """
     columns = os.environ.get("COLUMNS", "")
     width: int | None = _UNLIMITED
-    if columns.isdigit() and not uncut:
+    if columns.isdigit() and not unlimited_width:
         width = int(columns)
-    elif sys.stdout.isatty() and not uncut:
+    elif sys.stdout.isatty() and not unlimited_width:
         # With None, rich detects the width of the terminal.
         width = None
     return Console(width=width, highlight=False, markup=False, emoji=False, soft_wrap=True)
@@ -83,31 +83,31 @@ def styled(text: str, style: str = "") -> Text:
     return Text(sanitize_line(text), style=style or _COLOURS.get(text, ""))
 
 
-def paragraph(out: Console, text: str, style: str = "") -> None:
-    for line in wrap_lines(styled(text, style), out.width):
-        out.print(line, soft_wrap=True)
+def paragraph(console: Console, text: str, style: str = "") -> None:
+    for line in wrap_lines(styled(text, style), console.width):
+        console.print(line, soft_wrap=True)
 
 
-def table(out: Console, rows: Sequence[Row]) -> None:
+def table(console: Console, rows: Sequence[Row]) -> None:
     """Prints the rows without a header. The paragraphs stand beside the cells if they fit, and otherwise below."""
     widths = [max(map(len, column)) for column in zip(*(row.cells for row in rows), strict=True)]
     cells_width = sum(width + GAP for width in widths)
-    room = out.width - cells_width
+    room = console.width - cells_width
     beginnings = [wrap_lines(row.paragraphs[0], room)[0] for row in rows if row.paragraphs]
     is_beside = room >= _NARROWEST_TEXT and all(len(line) <= room for line in beginnings)
     indent = cells_width if is_beside else _INDENT
 
     for row in rows:
-        lines = [line for text in row.paragraphs if text for line in wrap_lines(text, out.width - indent)]
+        lines = [line for text in row.paragraphs if text for line in wrap_lines(text, console.width - indent)]
         first = align_cells(row.cells, widths)
         if lines and is_beside:
             first.append_text(lines.pop(0))
         first.rstrip()
-        out.print(first, soft_wrap=True)
+        console.print(first, soft_wrap=True)
         for line in lines:
             # Reduce the indentation of a long command, so that it fits on one line if possible.
-            blanks = indent if indent + len(line) <= out.width else max(min(_INDENT, out.width - len(line)), 0)
-            out.print(Text.assemble(" " * blanks, line), soft_wrap=True)
+            blanks = indent if indent + len(line) <= console.width else max(min(_INDENT, console.width - len(line)), 0)
+            console.print(Text.assemble(" " * blanks, line), soft_wrap=True)
 
 
 def align_cells(cells: Sequence[Text], widths: Sequence[int]) -> Text:

@@ -87,13 +87,13 @@ def run(
         management = (await clients.clusters()).management
         return await command(_EditTarget(clients, management, namespace, name, dry_run), **given)
 
-    edited, notes = run_connected(clients, edit)
+    edit_result, notes = run_connected(clients, edit)
     if output in show.DATA:
-        show.print_data(edited, output)
+        show.print_data(edit_result, output)
     else:
-        lines = [change.message for change in edited.changes]
-        for service, url in edited.quota_endpoints.items():
-            lines.append(f"ControlPlane {edited.plane}: set quotaEndpoints.{service} to {url}, from the catalog")
+        lines = [change.message for change in edit_result.changes]
+        for service, url in edit_result.quota_endpoints.items():
+            lines.append(f"ControlPlane {edit_result.plane}: set quotaEndpoints.{service} to {url}, from the catalog")
         for line in lines:
             print(sanitize_line(line) + (" (dry run)" if dry_run else ""), flush=True)
     for note in notes:
@@ -111,14 +111,14 @@ async def assign(
     before = ControlPlane.model_validate(await _read(target))
     if not any_role:
         await roles.check(target.management, before, entries)
-    named = list(dict.fromkeys(project for entry in entries for project in entry.projects))
-    found = dict(zip(named, await projects.find_all(target.management, before, named), strict=True))
+    project_names = list(dict.fromkeys(project for entry in entries for project in entry.projects))
+    found = dict(zip(project_names, await projects.find_all(target.management, before, project_names), strict=True))
     complete = [entry._replace(projects=tuple(found[project] for project in entry.projects)) for entry in entries]
 
-    def edit(urls: dict[str, str], consents: AssignmentEditor) -> None:
-        consents.assign(complete, catalog_entries, ids_given=all(project.id for project in named))
-        consents.allow_services(allow_services)
-        consents.add_endpoints(urls)
+    def edit(urls: dict[str, str], editor: AssignmentEditor) -> None:
+        editor.assign(complete, catalog_entries, ids_given=all(project.id for project in project_names))
+        editor.allow_services(allow_services)
+        editor.add_endpoints(urls)
 
     services = list(dict.fromkeys(quota.service for entry in entries for quota in entry.quotas))
     if services:
@@ -126,17 +126,20 @@ async def assign(
         await _apply_edit(target._replace(dry_run=True), partial(edit, {}))
     missing = [service for service in services if not getattr(before.spec.quota_endpoints, service)]
     urls = await quota_endpoints.look_up(target.management, before, missing)
-    edited, plane = await _apply_edit(target, partial(edit, urls))
-    notes = [*await _missing_places(target, edited), *_shared_projects(AssignmentEditor.of(plane), complete)]
+    edit_result, plane = await _apply_edit(target, partial(edit, urls))
+    notes = [
+        *await _missing_places(target, edit_result),
+        *_shared_projects(AssignmentEditor.from_plane(plane), complete),
+    ]
     after = ControlPlane.model_validate(plane)
     notes += quota_endpoints.plaintext_warnings(after, services)
-    for change in edited.changes:
+    for change in edit_result.changes:
         if change.effect is EditEffect.ASSIGNED and is_prefix(change.namespace):
             notes += await prefixes.notes(await target.clients.clusters(), after, change.namespace, change.cluster)
     # Do not warn about missing roles if the ControlPlane provides only databases and vhosts, which need none.
     if not has_only_infrastructure(plane["spec"]):
-        notes += _missing_role_notes(edited, after)
-    return edited, [*notes, *_consequence_notes(edited), *_managing_tool_warning(edited, plane)]
+        notes += _missing_role_notes(edit_result, after)
+    return edit_result, [*notes, *_consequence_notes(edit_result), *_managing_tool_warning(edit_result, plane)]
 
 
 async def unassign(
@@ -144,29 +147,29 @@ async def unassign(
 ) -> tuple[EditResult, list[str]]:
     with_quotas = [Assignment(each.namespace, each.cluster, (), quotas=each.quotas) for each in entries if each.quotas]
 
-    def edit(consents: AssignmentEditor) -> None:
-        consents.unassign(entries)
-        consents.withdraw_services(withdraw_services)
-        if not fall_back_to_prefix and (still_allowed := consents.left_under_prefix(entries)):
-            has_edits = any(change.effect is not EditEffect.NONE for change in consents.changes)
+    def edit(editor: AssignmentEditor) -> None:
+        editor.unassign(entries)
+        editor.withdraw_services(withdraw_services)
+        if not fall_back_to_prefix and (still_allowed := editor.left_under_prefix(entries)):
+            has_edits = any(change.effect is not EditEffect.NONE for change in editor.changes)
             option = ". To let the prefix apply, add --fall-back-to-prefix" if has_edits else ""
             advice = "To cut off a namespace, use `c5c3-orders revoke`. To restrict it, assign it with fewer roles"
             if with_quotas:
                 advice = "Remove the quota from the prefix, or assign the namespace with its own roles and quotas"
             raise CommandError(f"nothing was changed, because {'; '.join(still_allowed)}. {advice}{option}")
 
-    if with_quotas and not AssignmentEditor.of(await _read(target)).uses("quotas"):
+    if with_quotas and not AssignmentEditor.from_plane(await _read(target)).uses("quotas"):
         # Either no quota was ever set, or the CRD has dropped those of a manifest. Trying to set them shows which.
         await _apply_edit(
-            target._replace(dry_run=True), lambda consents: consents.assign(filter(consents.has_entry, with_quotas))
+            target._replace(dry_run=True), lambda editor: editor.assign(filter(editor.has_entry, with_quotas))
         )
-    edited, plane = await _apply_edit(target, edit)
+    edit_result, plane = await _apply_edit(target, edit)
     # Skip entries for target clusters, because KeystoneServices exist only on the management cluster.
     namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.has_parts)]
     remaining = _remaining_services(ControlPlane.model_validate(plane), [*namespaces, *withdraw_services])
-    remaining += [f"warning: {text}" for text in AssignmentEditor.of(plane).left_under_prefix(entries)]
-    remaining += _absent_quotas(edited, with_quotas)
-    return edited, [*_consequence_notes(edited), *remaining, *_managing_tool_warning(edited, plane)]
+    remaining += [f"warning: {text}" for text in AssignmentEditor.from_plane(plane).left_under_prefix(entries)]
+    remaining += _absent_quotas(edit_result, with_quotas)
+    return edit_result, [*_consequence_notes(edit_result), *remaining, *_managing_tool_warning(edit_result, plane)]
 
 
 async def _read(target: _EditTarget) -> Object:
@@ -178,9 +181,9 @@ async def _apply_edit(target: _EditTarget, edit: Callable[[AssignmentEditor], No
     key = f"{target.namespace}/{target.name}"
     for attempt in range(_ATTEMPTS):
         plane = await _read(target)
-        consents = AssignmentEditor.of(plane)
-        edit(consents)
-        spec = consents.patch_from(AssignmentEditor.of(plane))
+        editor = AssignmentEditor.from_plane(plane)
+        edit(editor)
+        spec = editor.patch_from(AssignmentEditor.from_plane(plane))
         if spec:
             try:
                 plane = await _patch(target, plane, spec)
@@ -188,24 +191,24 @@ async def _apply_edit(target: _EditTarget, edit: Callable[[AssignmentEditor], No
                 # The pause is random, so that commands that have collided do not collide again.
                 await asyncio.sleep(random.uniform(0, 0.05 * (attempt + 1)))
                 continue
-        stored = AssignmentEditor.of(plane)
+        stored = AssignmentEditor.from_plane(plane)
         for field, purpose in _OUR_FIELDS.items():
-            if consents.uses(field) and not stored.uses(field):
+            if editor.uses(field) and not stored.uses(field):
                 raise _dropped_field_error(target, field, purpose)
-        if consents.endpoints and not stored.endpoints:
+        if editor.endpoints and not stored.endpoints:
             raise _dropped_field_error(target, "quotaEndpoints", _OUR_FIELDS["quotas"])
-        if stored != consents:
+        if stored != editor:
             raise CommandError(
                 f"the cluster did not store the change to {key}: the ControlPlane CRD may lack the field"
             )
-        edited = EditResult(
+        edit_result = EditResult(
             plane=key,
             changed=bool(spec),
             dry_run=target.dry_run,
-            changes=tuple(consents.changes),
+            changes=tuple(editor.changes),
             quota_endpoints=spec.get("quotaEndpoints", {}),
         )
-        return edited, plane
+        return edit_result, plane
     raise CommandError(f"ControlPlane {key} keeps being modified by other clients, so nothing was changed: try again")
 
 
@@ -242,19 +245,21 @@ async def _patch(target: _EditTarget, plane: Object, spec: Object) -> Object:
     )
 
 
-def _shared_projects(consents: AssignmentEditor, entries: Sequence[Assignment]) -> list[str]:
+def _shared_projects(editor: AssignmentEditor, entries: Sequence[Assignment]) -> list[str]:
     """Warns about each of the entries' projects that a further namespace may use."""
     named = {qualified_namespace(entry.namespace, entry.cluster) for entry in entries}
     warnings = []
     for project in dict.fromkeys(project for entry in entries for project in entry.projects):
-        if others := [other for other in consents.allowed_to_use(project.id) if other not in named]:
+        if others := [other for other in editor.allowed_to_use(project.id) if other not in named]:
             warnings.append(f"warning: the project {project} is also assigned to {join_truncated(others)}")
     return warnings
 
 
-async def _missing_places(target: _EditTarget, edited: EditResult) -> list[str]:
+async def _missing_places(target: _EditTarget, edit_result: EditResult) -> list[str]:
     """Warns about newly assigned namespaces and clusters that do not exist, if the user may list them."""
-    added = [change for change in edited.changes if change.effect in (EditEffect.ASSIGNED, EditEffect.SERVICES_ALLOWED)]
+    added = [
+        change for change in edit_result.changes if change.effect in (EditEffect.ASSIGNED, EditEffect.SERVICES_ALLOWED)
+    ]
     warnings = []
     if namespaces := {change.namespace for change in added if not (change.cluster or is_prefix(change.namespace))}:
         with suppress(ClusterError):
@@ -268,10 +273,10 @@ async def _missing_places(target: _EditTarget, edited: EditResult) -> list[str]:
     return warnings
 
 
-def _missing_role_notes(edited: EditResult, plane: ControlPlane) -> list[str]:
+def _missing_role_notes(edit_result: EditResult, plane: ControlPlane) -> list[str]:
     """Warns about newly assigned namespaces that may order no role."""
     places = []
-    for change in edited.changes:
+    for change in edit_result.changes:
         entry = plane.entry_named(change.namespace, change.cluster)
         if change.effect is EditEffect.ASSIGNED and entry and not entry.allowed_roles:
             places.append(qualified_namespace(change.namespace, change.cluster))
@@ -283,27 +288,27 @@ def _missing_role_notes(edited: EditResult, plane: ControlPlane) -> list[str]:
     ]
 
 
-def _consequence_notes(edited: EditResult) -> list[str]:
+def _consequence_notes(edit_result: EditResult) -> list[str]:
     notes = []
-    if any(change.effect in (EditEffect.UNASSIGNED, EditEffect.SERVICES_WITHDRAWN) for change in edited.changes):
+    if any(change.effect in (EditEffect.UNASSIGNED, EditEffect.SERVICES_WITHDRAWN) for change in edit_result.changes):
         notes.append(
             "Orders that are no longer allowed are frozen: nothing is created, rotated or repaired, but they can still"
             f" be deleted. Their users and Secrets remain. {_EXPIRE} {_REVOKE}"
         )
-    if any(change.removed_roles for change in edited.changes):
+    if any(change.removed_roles for change in edit_result.changes):
         notes.append(
             "Orders for a removed role report RoleNotAllowed. Existing role assignments remain. While a user has that"
             " role on a project, its application credentials for that project are not rotated, so they can expire."
             f" {_REVOKE}"
         )
-    if any(change.removed_groups for change in edited.changes):
+    if any(change.removed_groups for change in edit_result.changes):
         notes.append(f"Orders for a removed group report GroupNotAllowed. Existing role assignments remain. {_REVOKE}")
-    if any(change.removed_projects for change in edited.changes):
+    if any(change.removed_projects for change in edit_result.changes):
         notes.append(
             "The order for a removed project is frozen, as are the orders that refer to it. Their roles remain until"
             f" these orders are deleted. Their application credentials are not rotated, so they can expire. {_REVOKE}"
         )
-    if removed := list(dict.fromkeys(name for change in edited.changes for name in change.removed_quotas)):
+    if removed := list(dict.fromkeys(name for change in edit_result.changes for name in change.removed_quotas)):
         notes.append(
             f"These quotas no longer apply: {', '.join(removed)}. Existing projects keep their current limits in"
             " OpenStack, and new projects get the cloud's defaults."
@@ -311,9 +316,9 @@ def _consequence_notes(edited: EditResult) -> list[str]:
     return notes
 
 
-def _absent_quotas(edited: EditResult, entries: Sequence[Assignment]) -> list[str]:
+def _absent_quotas(edit_result: EditResult, entries: Sequence[Assignment]) -> list[str]:
     """Warns about each quota to remove that none of the entries had, because its key may be misspelled."""
-    removed = {name for change in edited.changes for name in change.removed_quotas}
+    removed = {name for change in edit_result.changes for name in change.removed_quotas}
     named = dict.fromkeys(quota.name for entry in entries for quota in entry.quotas)
     return [f"warning: there was no quota {name} to remove" for name in named if name not in removed]
 
@@ -330,10 +335,10 @@ def _remaining_services(plane: ControlPlane, namespaces: Sequence[str]) -> list[
     return warnings
 
 
-def _managing_tool_warning(edited: EditResult, plane: Object) -> list[str]:
+def _managing_tool_warning(edit_result: EditResult, plane: Object) -> list[str]:
     """Warns if a GitOps tool or Helm manages the plane, and so may undo the edit."""
     tool = live.managing_tool(plane)
-    if edited.changed and tool:
+    if edit_result.changed and tool:
         return [
             f"warning: {tool} manages this ControlPlane, and will undo this change if the source manifest contains the"
             " namespace list. In that case, edit the source"

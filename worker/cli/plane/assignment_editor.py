@@ -69,7 +69,7 @@ class AssignmentEditor:
     changes: list[Change] = field(default_factory=list, compare=False)
 
     @classmethod
-    def of(cls, plane: dict[str, Any]) -> AssignmentEditor:
+    def from_plane(cls, plane: dict[str, Any]) -> AssignmentEditor:
         spec = plane.get("spec") or {}
         registrations = (spec.get("korc") or {}).get("serviceRegistrations") or {}
         entries = deepcopy(spec.get("namespaceAssignments") or [])
@@ -230,7 +230,7 @@ class AssignmentEditor:
             "removed_roles": [role for role in _roles(before) if role not in _roles(entry)],
             "removed_groups": list(map(str, self._groups_except(_allowed_groups(before), _allowed_groups(entry)))),
             "removed_projects": [project.id for project in _projects(before) if project.id not in kept_ids],
-            "removed_quotas": [quota.name for quota in quotas.lost(before, entry)],
+            "removed_quotas": [quota.name for quota in quotas.removed_quota_names(before, entry)],
         }
 
     def _replace(self, assignment: Assignment, before: Entry, entry: Entry) -> None:
@@ -322,18 +322,20 @@ def _project(fields: Entry) -> ProjectName:
     return ProjectName(fields.get("name", ""), fields.get("domainName", ""), fields.get("id", ""))
 
 
-def _same_name(one: ProjectName, other: ProjectName) -> bool:
+def _same_name(first: ProjectName, second: ProjectName) -> bool:
     """True if Keystone cannot have two projects with these names and domains."""
-    same_domain = keystone_name_key(one.domain) == keystone_name_key(other.domain)
-    return same_domain and keystone_name_key(one.name) == keystone_name_key(other.name)
+    same_domain = keystone_name_key(first.domain) == keystone_name_key(second.domain)
+    return same_domain and keystone_name_key(first.name) == keystone_name_key(second.name)
 
 
-def _reject_same_name_project(assignment: Assignment, allowed: Iterable[ProjectName], project: ProjectName) -> None:
+def _reject_same_name_project(
+    assignment: Assignment, allowed_projects: Iterable[ProjectName], project: ProjectName
+) -> None:
     """Raises CommandError if the name is allowed with another id.
 
     A repeated command must not allow a stranger's project.
     """
-    for earlier in allowed:
+    for earlier in allowed_projects:
         if _same_name(earlier, project) and earlier.id != project.id:
             raise CommandError(
                 f"nothing was changed, because"
@@ -348,7 +350,7 @@ def _reject_addition_to_prefix(entry: Entry, prefix: Entry) -> None:
     is_addition = _allowed_groups(entry) or _projects(entry) or entry.get("allowCatalogEntries") or entry.get("quotas")
     if is_addition and _roles(prefix) and not _roles(entry):
         words = [f"{_qualified_namespace(entry)}={','.join(_roles(prefix))}"]
-        for quota in quotas.lost(prefix, entry):
+        for quota in quotas.removed_quota_names(prefix, entry):
             words += ["--quota", str(quota)]
         raise CommandError(
             f"nothing was changed, because a new entry for {_qualified_namespace(entry)} would override"
@@ -389,7 +391,7 @@ def _describe_permissions(entry: Entry) -> str:
         rights.append(f"the projects {', '.join(f'{project} ({project.id})' for project in projects)}")
     if entry.get("allowCatalogEntries"):
         rights.append("catalog entries")
-    if limits := quotas.of_entry(entry):
+    if limits := quotas.quotas_of_entry(entry):
         rights.append(f"the quotas {', '.join(map(str, limits))}")
     return " and ".join(rights)
 

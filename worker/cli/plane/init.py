@@ -60,7 +60,7 @@ def manifests(
 ) -> str:
     """Logs in as the admin, and returns the YAML of the Secret and the ControlPlane. Raises CommandError."""
     checked_roles = [] if any_role else roles.role_names_in(assign)
-    roles.refuse_privileged(checked_roles)
+    roles.reject_privileged(checked_roles)
     cloud = config.load(os_cloud, interface)
     session, token = login.connect(cloud)
     with closing(session.session):
@@ -68,34 +68,34 @@ def manifests(
         roles.warn_of_unknown(session, cloud.auth_url, checked_roles)
         in_ldap = login.seems_to_be_in_ldap(session, cloud, admin)
         can_lapse = login.can_become_inactive(session, cloud, admin.user_id)
-    ca = _select_ca_bundle(cloud, admin, whole=whole_cacert)
+    ca = _select_ca_bundle(cloud, admin, whole_bundle=whole_cacert)
     live = _live_plane(namespace, name, kubeconfig, context, required=keep_assigned)
 
     print_stderr(_summary(cloud, admin, ca))
     _warn_about_login(cloud, admin, in_ldap=in_ldap, chose_interface=interface is not None)
     if can_lapse:
         print_stderr(f"warning: {login.INACTIVITY}; {login.inactivity_exemption_advice(cloud, admin.user_id)}")
-    consents = _build_assignments(live, assign, allow_services, keep=keep_assigned)
+    editor = _build_assignments(live, assign, allow_services, keep=keep_assigned)
     secret, plane = _secret_and_plane(name, namespace, cloud, admin, ca.pem)
     # Omit empty lists, so that `plane assign` can manage them while a GitOps tool applies the rest of the manifest.
-    if consents.services:
-        plane["spec"]["korc"]["serviceRegistrations"] = {"allowedNamespaces": consents.services}
-    if consents.entries:
-        plane["spec"]["namespaceAssignments"] = consents.entries
-    if consents.endpoints:
-        plane["spec"]["quotaEndpoints"] = consents.endpoints
+    if editor.services:
+        plane["spec"]["korc"]["serviceRegistrations"] = {"allowedNamespaces": editor.services}
+    if editor.entries:
+        plane["spec"]["namespaceAssignments"] = editor.entries
+    if editor.endpoints:
+        plane["spec"]["quotaEndpoints"] = editor.endpoints
     if len(json.dumps(plane, separators=(",", ":"))) > _ANNOTATION_BYTES:
         print_stderr("warning: a ControlPlane of this size needs `kubectl apply --server-side --force-conflicts`")
     return printing.as_yaml([plane] if without_secret else [secret, plane])
 
 
-def _select_ca_bundle(cloud: AdminCloud, admin: AdminIdentity, *, whole: bool) -> CaBundle:
+def _select_ca_bundle(cloud: AdminCloud, admin: AdminIdentity, *, whole_bundle: bool) -> CaBundle:
     if not cloud.auth_url.startswith("https:"):
         return CaBundle("", "none (no TLS)")
     public = CaBundle("", "none (assumed: K-ORC and the tenants trust public CAs)")
     if not cloud.ca_file:
         return public
-    if whole:
+    if whole_bundle:
         return ca_bundle.read_whole_bundle(cloud.ca_file)
     needed = ca_bundle.read_needed_certificates(cloud.ca_file, cloud.auth_url, admin.endpoints[cloud.interface])
     # REQUESTS_CA_BUNDLE is often set machine-wide, so do not pin the ControlPlane to a public root CA found that way.
@@ -163,24 +163,26 @@ def _live_plane(
 def _build_assignments(
     live: Object | None, assign: Sequence[Assignment], allow_services: Sequence[str], *, keep: bool
 ) -> AssignmentEditor:
-    before = AssignmentEditor.of(live or {})
-    consents = AssignmentEditor.of(live) if keep and live else AssignmentEditor([], [], namespace=before.namespace)
-    consents.assign(assign)
-    consents.allow_services(allow_services)
-    for change in consents.changes:
+    before = AssignmentEditor.from_plane(live or {})
+    editor = (
+        AssignmentEditor.from_plane(live) if keep and live else AssignmentEditor([], [], namespace=before.namespace)
+    )
+    editor.assign(assign)
+    editor.allow_services(allow_services)
+    for change in editor.changes:
         if change.effect is EditEffect.ASSIGNED and is_prefix(change.namespace):
             print_stderr(prefixes.access_warning(change.namespace, change.cluster))
-    for description in consents.left_under_prefix(before.assignments):
+    for description in editor.left_under_prefix(before.assignments):
         print_stderr(f"warning: applying this removes an entry, but {description}")
-    if removed := sorted(_assignment_labels(before) - _assignment_labels(consents)):
+    if removed := sorted(_assignment_labels(before) - _assignment_labels(editor)):
         print_stderr(
             f"warning: applying this can freeze the orders of {join_truncated(removed, _NAMED)}, which the live"
             " ControlPlane allows. Add --keep-assigned to keep these assignments"
         )
-    elif not (consents.entries or consents.services):
+    elif not (editor.entries or editor.services):
         print_stderr("warning: no namespace is assigned yet. Add --assign, or run `c5c3-orders plane assign` later")
     with_quotas = [
-        each for each, entry in zip(before.assignments, before.entries, strict=True) if quotas.of_entry(entry)
+        each for each, entry in zip(before.assignments, before.entries, strict=True) if quotas.quotas_of_entry(entry)
     ]
     if with_quotas and not keep:
         places = [qualified_namespace(each.namespace, each.cluster) for each in with_quotas]
@@ -188,16 +190,16 @@ def _build_assignments(
             f"warning: applying this can remove the quotas of {join_truncated(places, _NAMED)}, so that new projects"
             " get the cloud's defaults. Add --keep-assigned to keep these quotas"
         )
-    return consents
+    return editor
 
 
-def _assignment_labels(consents: AssignmentEditor) -> set[str]:
+def _assignment_labels(editor: AssignmentEditor) -> set[str]:
     """Returns a label for each consent, such as `shop`, `shop@edge (groups)` or `shop (services)`.
 
     Comparing the labels of two planes shows which consents one of them lacks.
     """
-    places = {f"{namespace} (services)" for namespace in consents.services}
-    for assignment, entry in zip(consents.assignments, consents.entries, strict=True):
+    places = {f"{namespace} (services)" for namespace in editor.services}
+    for assignment, entry in zip(editor.assignments, editor.entries, strict=True):
         named = qualified_namespace(assignment.namespace, assignment.cluster)
         places.add(named)
         if entry.get("allowedGroups"):

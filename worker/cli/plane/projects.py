@@ -41,11 +41,11 @@ async def find_all(management: Cluster, plane: ControlPlane, named: Sequence[Pro
         return wanted
 
 
-def _find(lists: KeystoneLister, wanted: ProjectName) -> ProjectName:
+def _find(lister: KeystoneLister, wanted: ProjectName) -> ProjectName:
     """Returns the project with its id. Raises UnknownProject, or KeystoneRequestError if a request fails."""
-    domains = lists.all("/domains", name=wanted.domain)
+    domains = lister.list_all("/domains", name=wanted.domain)
     domain = _row_with_name(domains, wanted.domain, f"Keystone has no domain {wanted.domain!r}")
-    projects = lists.all("/projects", name=wanted.name, domain_id=domain["id"])
+    projects = lister.list_all("/projects", name=wanted.name, domain_id=domain["id"])
     project = _row_with_name(
         projects, wanted.name, f"Keystone has no project {wanted}", "Use --project-domain to search another domain"
     )
@@ -61,11 +61,11 @@ def _find(lists: KeystoneLister, wanted: ProjectName) -> ProjectName:
     return wanted._replace(id=project["id"])
 
 
-def _row_with_name(rows: list[Row], name: str, missing: str, hint: str = "") -> Row:
+def _row_with_name(rows: list[Row], name: str, message: str, hint: str = "") -> Row:
     """Returns the row with exactly this name. Keystone's search also returns a name with another case or accents."""
     for row in rows:
         if row["name"] == name:
             return row
     if rows:
         hint = f"Did you mean {rows[0]['name']!r}?"
-    raise UnknownProject(f"{missing}. {hint}" if hint else missing)
+    raise UnknownProject(f"{message}. {hint}" if hint else message)

@@ -49,16 +49,16 @@ async def look_up(management: Cluster, plane: ControlPlane, services: Sequence[s
         return {}
     try:
         # List before and after, so that an entry that is created or deleted in the meantime is also found.
-        ordered = await _services_of_entries(management)
+        ordered_endpoints = await _services_of_entries(management)
         catalog = await _read_catalog(management, plane)
-        ordered += await _services_of_entries(management)
+        ordered_endpoints += await _services_of_entries(management)
     except (CommandError, ClusterError) as error:
         raise _advice_to_set_manually(plane, dict.fromkeys(services, str(error))) from None
 
     urls, problems = {}, {}
     for service in services:
         endpoints = _preferred_endpoints(catalog, plane, service)
-        if problem := _describe_problem(endpoints, ordered, plane, service):
+        if problem := _describe_problem(endpoints, ordered_endpoints, plane, service):
             problems[service] = problem
         else:
             urls[service] = endpoints[0].url
@@ -107,7 +107,7 @@ def _preferred_endpoints(catalog: Catalog, plane: ControlPlane, service: str) ->
 
 
 def _describe_problem(
-    endpoints: Sequence[_Endpoint], ordered: Sequence[Child], plane: ControlPlane, service: str
+    endpoints: Sequence[_Endpoint], ordered_endpoints: Sequence[Child], plane: ControlPlane, service: str
 ) -> str:
     """Returns the reason why the URL of these endpoints cannot be used, or an empty string."""
     if not endpoints:
@@ -117,7 +117,7 @@ def _describe_problem(
             f" {plane.region!r}"
         )
     for endpoint in endpoints:
-        if owner := next((child for child in ordered if _owns(child, endpoint)), None):
+        if owner := next((child for child in ordered_endpoints if _owns(child, endpoint)), None):
             return (
                 f"the service {endpoint.name!r} of type {endpoint.type!r} belongs to a KeystoneCatalogEntry (K-ORC"
                 f" Service {owner.metadata.namespace}/{owner.metadata.name}), so a tenant can choose its address"
@@ -145,7 +145,7 @@ def _advice_to_set_manually(plane: ControlPlane, problems: dict[str, str]) -> Co
     return CommandError(
         f"nothing was changed, because no URL for {' and '.join(problems)} could be taken from the catalog:"
         f" {'; '.join(dict.fromkeys(problems.values()))}",
-        more=[
+        extra_lines=[
             "set the URL manually, and then repeat the command. Replace URL with an address that you trust with the"
             f" admin's token: {command} {shlex.quote(patch)}"
         ],

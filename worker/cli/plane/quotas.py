@@ -87,16 +87,16 @@ def reject_contradictions(quotas: Iterable[Quota]) -> None:
             raise click.UsageError(f"The quota {quota.name} is given twice: {limits[quota.name]} and {quota.limit}.")
 
 
-def of_entry(entry: dict[str, Any]) -> list[Quota]:
+def quotas_of_entry(entry: dict[str, Any]) -> list[Quota]:
     """Returns the entry's quotas, without those of a misspelled service."""
     maps = entry.get("quotas") or {}
     return [Quota(service, *item) for service in QUOTA_SERVICES for item in sorted((maps.get(service) or {}).items())]
 
 
-def lost(before: dict[str, Any], after: dict[str, Any]) -> list[Quota]:
+def removed_quota_names(before: dict[str, Any], after: dict[str, Any]) -> list[Quota]:
     """Returns the quotas whose keys only the entry `before` has."""
-    kept = {quota.name for quota in of_entry(after)}
-    return [quota for quota in of_entry(before) if quota.name not in kept]
+    kept = {quota.name for quota in quotas_of_entry(after)}
+    return [quota for quota in quotas_of_entry(before) if quota.name not in kept]
 
 
 def add(entry: dict[str, Any], quotas: Sequence[Quota], subject: str) -> None:
@@ -114,7 +114,7 @@ def add(entry: dict[str, Any], quotas: Sequence[Quota], subject: str) -> None:
 def remove(entry: dict[str, Any], quotas: Sequence[Quota]) -> None:
     """Removes these keys, and the maps that are then empty."""
     for quota in quotas:
-        present = {each.name for each in of_entry(entry)}
+        present = {each.name for each in quotas_of_entry(entry)}
         # Only the entry shows whether `=10` in `volume.gigabytes_ssd=10` is a limit or a part of the volume type.
         without_limit = quota.name.rpartition("=")[0]
         if quota.name not in present and without_limit in present:

@@ -24,7 +24,7 @@ def role_names_in(assignments: Iterable[Assignment]) -> list[str]:
     return list(dict.fromkeys(role for assignment in assignments for role in assignment.roles))
 
 
-def refuse_privileged(roles: Iterable[str]) -> None:
+def reject_privileged(roles: Iterable[str]) -> None:
     for role in roles:
         if is_privileged(role):
             raise CommandError(
@@ -39,7 +39,7 @@ async def check(management: Cluster, plane: ControlPlane, entries: Sequence[Assi
     """
     for entry in entries:
         current = plane.entry_named(entry.namespace, entry.cluster)
-        refuse_privileged(role for role in entry.roles if current is None or role not in current.allowed_roles)
+        reject_privileged(role for role in entry.roles if current is None or role not in current.allowed_roles)
 
     listed = {role for entry in plane.spec.namespace_assignments for role in entry.allowed_roles}
     new = [role for role in role_names_in(entries) if role not in listed]

@@ -128,7 +128,7 @@ async def _set_credential(update: _PlaneUpdate, management: Cluster, plane: Cont
 
     secret, old_key = password_ref(plane)
     if credential.needs_clouds_yaml(cloud, admin):
-        entry = replace(clouds.Cloud.of(plane), auth_url=update.external.get("authURL", plane.auth_url))
+        entry = replace(clouds.Cloud.from_plane(plane), auth_url=update.external.get("authURL", plane.auth_url))
         key, value = clouds.DOCUMENT, credential.render_clouds_yaml(entry, cloud, admin)
     else:
         key = "password" if uses_clouds_yaml(plane) else old_key
@@ -221,8 +221,8 @@ async def _write_secret(
     return list(changed)
 
 
-def _changed_values(wanted: Object, current: Object | None) -> Object:
-    return {key: value for key, value in wanted.items() if (current or {}).get(key) != value}
+def _changed_values(desired: Object, current: Object | None) -> Object:
+    return {key: value for key, value in desired.items() if (current or {}).get(key) != value}
 
 
 def _warn_if_managed(title: str, changed: Object) -> None:

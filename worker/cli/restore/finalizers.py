@@ -16,7 +16,7 @@ from workflows.keystone import korc
 
 def lost_finalizers_patch(child: Child) -> Object | None:
     """Returns the patch that adds K-ORC's own finalizer, which K-ORC does not set on an object that it skips."""
-    if child.deleting or korc.has_korc_finalizer(child) or not (korc.is_idle(child) and korc.available(child)):
+    if child.deleting or korc.has_korc_finalizer(child) or not (korc.is_idle(child) and korc.is_available(child)):
         return None
     return {"metadata": {"finalizers": [*child.metadata.finalizers, korc.finalizer(child.kind)]}}
 

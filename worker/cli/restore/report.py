@@ -101,48 +101,48 @@ def progress(total: int) -> Iterator[Callable[[], None]]:
 
 
 def print_text(report: RestoreReport) -> None:
-    out = show.console()
+    console = show.console()
     changes = report.changes
-    out.print(f"Checked {report.objects} objects. {'Would change' if report.dry_run else 'Changed'}:")
-    out.print(f"{changes.statuses:>7}  statuses, so that K-ORC sends nothing to Keystone")
-    out.print(f"{changes.finalizers:>7}  objects' finalizers, so that K-ORC can remove them")
-    out.print(f"{changes.passwords:>7}  users, which get a new password once the operator starts")
-    out.print(f"{changes.credentials:>7}  application credentials and vhost users, which are replaced too")
-    out.print(f"{changes.logins:>7}  Secrets, so that K-ORC does not try outdated passwords")
+    console.print(f"Checked {report.objects} objects. {'Would change' if report.dry_run else 'Changed'}:")
+    console.print(f"{changes.statuses:>7}  statuses, so that K-ORC sends nothing to Keystone")
+    console.print(f"{changes.finalizers:>7}  objects' finalizers, so that K-ORC can remove them")
+    console.print(f"{changes.passwords:>7}  users, which get a new password once the operator starts")
+    console.print(f"{changes.credentials:>7}  application credentials and vhost users, which are replaced too")
+    console.print(f"{changes.logins:>7}  Secrets, so that K-ORC does not try outdated passwords")
     _print_entries(
-        out,
+        console,
         "K-ORC had replaced these projects. Each replacement keeps its roles, so delete the replacement"
         " once it is unused:",
         report.replaced,
     )
     _print_entries(
-        out,
+        console,
         "The backup does not show these resources as fully provisioned. K-ORC will create them, or grant their roles:",
         report.unfinished,
     )
     _print_entries(
-        out,
+        console,
         "The backup has no Keystone ID for these resources. Look each one up in Keystone, where it may have been"
         f" renamed. If it was deleted and should not be recreated, use the ID {korc.NO_ID}. Without an ID, K-ORC resets"
         " or creates the resource:",
         report.without_id,
     )
     _print_entries(
-        out, "These objects could not be updated. Check that K-ORC and the restore have stopped:", report.failed
+        console, "These objects could not be updated. Check that K-ORC and the restore have stopped:", report.failed
     )
-    out.print()
-    show.paragraph(out, _next_step(report))
+    console.print()
+    show.paragraph(console, _next_step(report))
 
 
-def _print_entries(out: Console, title: str, entries: Sequence[ReportEntry]) -> None:
+def _print_entries(console: Console, title: str, entries: Sequence[ReportEntry]) -> None:
     if not entries:
         return
-    out.print()
-    show.paragraph(out, title)
+    console.print()
+    show.paragraph(console, title)
     for each in entries:
-        out.print(" ", show.styled(f"{each.order or each.child}: {each.message or each.child}"))
+        console.print(" ", show.styled(f"{each.order or each.child}: {each.message or each.child}"))
         if each.command:
-            out.print("   ", show.styled(each.command))
+            console.print("   ", show.styled(each.command))
 
 
 def _next_step(report: RestoreReport) -> str:

@@ -61,7 +61,7 @@ def is_unfinished(child: Child, inventory: RestoredObjects) -> bool:
     if not _is_in_use(child) or not adoption.is_managed(child):
         return False
     if child.kind == kinds.KORC_ROLE_ASSIGNMENT:
-        return inventory.grant_of(child) is None and not korc.up_to_date(child)
+        return inventory.grant_of(child) is None and not korc.is_up_to_date(child)
     return ids.has_interim_name(child)
 
 
@@ -92,11 +92,13 @@ def _import_status(child: Child, inventory: RestoredObjects) -> Object | None:
 
 def _managed_status(child: Child, inventory: RestoredObjects) -> Object | None:
     id_ = inventory.id_of(child)
-    declared = _declared_fields(child, inventory)
+    declared_fields = _declared_fields(child, inventory)
     is_skipped = korc.is_idle(child) and child.status.id == id_
     if adoption.declares_disabled(child) and disabling.state_before_lockout(child) is not None:
         return (
-            None if is_skipped and korc.terminal_error(child) == _LOCKED_OUT else _lockout_status(child, id_, declared)
+            None
+            if is_skipped and korc.terminal_error(child) == _LOCKED_OUT
+            else _lockout_status(child, id_, declared_fields)
         )
     if is_skipped and child.metadata.generation > 1:
         # Keep the status, because K-ORC wrote it in this cluster, so it does not come from the backup.
@@ -104,9 +106,9 @@ def _managed_status(child: Child, inventory: RestoredObjects) -> Object | None:
     if _has_unsent_disable(child):
         return _pending_disable_status(child, id_)
     if not child.status.conditions:
-        return {"id": id_, "resource": declared, "conditions": _conditions(child)}
+        return {"id": id_, "resource": declared_fields, "conditions": _conditions(child)}
 
-    if _had_succeeded(child) and _status_matches(child, declared):
+    if _had_succeeded(child) and _status_matches(child, declared_fields):
         return None if is_skipped else {"id": id_, "conditions": _conditions(child)}
     if is_skipped and korc.terminal_error(child) is not None:
         return None
@@ -114,13 +116,13 @@ def _managed_status(child: Child, inventory: RestoredObjects) -> Object | None:
     return {"id": id_, "conditions": _conditions(child, korc.INVALID_CONFIGURATION, _INTERRUPTED)}
 
 
-def _lockout_status(child: Child, id_: str, declared: Object) -> Object:
+def _lockout_status(child: Child, id_: str, declared_fields: Object) -> Object:
     """Returns a latched status, so that the lockout reads Keystone before K-ORC sends anything.
 
     The resource may be gone, and its name may belong to another by now.
     """
     conditions = _conditions(child, korc.INVALID_CONFIGURATION, _LOCKED_OUT)
-    return {"id": id_, "resource": child.status.resource or declared, "conditions": conditions}
+    return {"id": id_, "resource": child.status.resource or declared_fields, "conditions": conditions}
 
 
 def _has_unsent_disable(child: Child) -> bool:
@@ -141,20 +143,22 @@ def _pending_disable_status(child: Child, id_: str) -> Object | None:
 
 def _declared_fields(child: Child, inventory: RestoredObjects) -> Object:
     """Returns the `status.resource` of a child whose resource matches its spec."""
-    declared = korc.declared_resource(child)
-    resource = {field: declared[field] for field in _REPORTED_FIELDS if declared.get(field)}
+    declared_fields = korc.declared_resource(child)
+    resource = {field: declared_fields[field] for field in _REPORTED_FIELDS if declared_fields.get(field)}
     resource["enabled"] = not adoption.declares_disabled(child)
-    if "passwordRef" in declared:
-        resource["appliedPasswordRef"] = declared["passwordRef"]
+    if "passwordRef" in declared_fields:
+        resource["appliedPasswordRef"] = declared_fields["passwordRef"]
     service = inventory.referred(child, kinds.KORC_SERVICE)
     if service is not None and inventory.id_of(service):
         resource["serviceID"] = inventory.id_of(service)
     return resource
 
 
-def _status_matches(child: Child, declared: Object) -> bool:
+def _status_matches(child: Child, declared_fields: Object) -> bool:
     """True if the child's status has these values. Tags are left out, because an order only copies them."""
-    return includes(child.status.resource, {field: value for field, value in declared.items() if field != "tags"})
+    return includes(
+        child.status.resource, {field: value for field, value in declared_fields.items() if field != "tags"}
+    )
 
 
 def _had_succeeded(child: Child) -> bool:

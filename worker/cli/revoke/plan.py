@@ -84,7 +84,9 @@ async def plan_revocation(
     # named.
     trusted = {named_namespace, *(other.namespace for other in planes)}
     lockouts = [
-        lockout for lockout in map(Lockout.of, leases["items"]) if lockout and lockout.plane_namespace in trusted
+        lockout
+        for lockout in map(Lockout.from_lease, leases["items"])
+        if lockout and lockout.plane_namespace in trusted
     ]
     recorded = {lockout.plane_namespace: lockout for lockout in lockouts if lockout.cluster == cluster}
 
@@ -101,7 +103,7 @@ async def plan_revocation(
         before = recorded.get(plane_namespace)
         # Keep the original timestamp if the same request is repeated.
         since = before.since if before and before.undo == undo else now
-        has_disabled_projects = before is not None and before.closed and before.covers_projects
+        has_disabled_projects = before is not None and before.is_closed and before.covers_projects
         request = Lockout(
             plane_namespace=plane_namespace,
             namespace=namespace,

@@ -95,7 +95,7 @@ class _LockoutRequest:
 
     @property
     def is_open(self) -> bool:
-        return not (self.failure or self.lockout.settled)
+        return not (self.failure or self.lockout.is_settled)
 
 
 async def run(
@@ -112,20 +112,20 @@ async def run(
 ) -> int:
     clusters = await clients.clusters()
     management = clusters.management
-    planned = await plan_revocation(
+    plans = await plan_revocation(
         clusters, clients.registry, namespace, cluster, plane or "", undo=undo, disable_projects=disable_projects
     )
-    others = same_name_on_other_clusters(planned)
+    others = same_name_on_other_clusters(plans)
     # For --undo, skip the ControlPlanes on which access was never revoked.
     if undo:
-        planned = [plan for plan in planned if plan.recorded]
-    if planned:
-        for line in _preview(clients.registry, planned, others):
+        plans = [plan for plan in plans if plan.recorded]
+    if plans:
+        for line in _preview(clients.registry, plans, others):
             print_stderr(line)
         if not yes:
             _confirm()
 
-    requests = [await _request_lockout(management, plan) for plan in planned]
+    requests = [await _request_lockout(management, plan) for plan in plans]
     requests = await _wait_for_lockouts(management, requests, timeout)
     outcomes = tuple(map(_outcome, requests))
     result = RevokeResult(
@@ -134,7 +134,7 @@ async def run(
         undo=undo,
         complete=all(map(_is_complete, outcomes)),
         lockouts=outcomes,
-        stays=() if undo else _describe_remaining_access(planned),
+        stays=() if undo else _describe_remaining_access(plans),
     )
     if output in show.DATA:
         failure = f"not all access is {'restored' if undo else 'revoked'}"
@@ -145,9 +145,9 @@ async def run(
     return 0 if result.complete else 1
 
 
-def _preview(registry: DeclaredKinds, planned: Sequence[RevokePlan], others: Sequence[str]) -> list[str]:
+def _preview(registry: DeclaredKinds, plans: Sequence[RevokePlan], others: Sequence[str]) -> list[str]:
     lines = []
-    for plan in planned:
+    for plan in plans:
         request = plan.request
         where = f"cluster {request.cluster}" if request.cluster else "the management cluster"
         tenant = f"namespace {request.namespace} on {where}"
@@ -164,7 +164,7 @@ def _preview(registry: DeclaredKinds, planned: Sequence[RevokePlan], others: Seq
             lines.append(
                 f"warning: {request.namespace} belongs to the ControlPlane itself, whose own services may stop working"
             )
-    if others and not planned[0].request.undo:
+    if others and not plans[0].request.undo:
         lines.append(f"This does not affect {', '.join(others)}.")
     return lines
 
@@ -212,13 +212,13 @@ async def _wait_for_lockouts(
     management: Cluster, requests: list[_LockoutRequest], timeout: float
 ) -> list[_LockoutRequest]:
     """Polls the lockouts until the worker has finished all, or until the timeout. Returns their last state."""
-    began = time.monotonic()
+    started_at = time.monotonic()
     warned = False
-    while any(request.is_open for request in requests) and time.monotonic() - began < timeout:
+    while any(request.is_open for request in requests) and time.monotonic() - started_at < timeout:
         await asyncio.sleep(_POLL_SECONDS)
         requests = [await _reread(management, request) if request.is_open else request for request in requests]
         is_unanswered = any(request.is_open and request.lockout.report is None for request in requests)
-        if is_unanswered and not warned and time.monotonic() - began > _UNANSWERED_SECONDS:
+        if is_unanswered and not warned and time.monotonic() - started_at > _UNANSWERED_SECONDS:
             print_stderr(f"still waiting: {_NO_WORKER}")
             warned = True
     return requests
@@ -230,7 +230,7 @@ async def _reread(management: Cluster, request: _LockoutRequest) -> _LockoutRequ
         lease = await management.get(LEASE, lockout.plane_namespace, lockout.name)
     except ClusterError as error:
         return request if error.transient else replace(request, failure=describe_error(error))
-    current = Lockout.of(lease) if lease else None
+    current = Lockout.from_lease(lease) if lease else None
     if current is None:
         return replace(
             request, failure=f"Lease {lockout.name}, which recorded the request, was deleted. Run the command again"
@@ -268,7 +268,7 @@ def _outcome(request: _LockoutRequest) -> LockoutOutcome:
 
 def _unreported_projects(projects: Sequence[Project], lockout: Lockout) -> list[AccessEntry]:
     """Returns an entry for each project that was to be disabled, and that the finished lockout has not reported."""
-    if lockout.report is None or not lockout.settled or lockout.report.omitted:
+    if lockout.report is None or not lockout.is_settled or lockout.report.omitted:
         return []
     reported = {(access.order, access.what) for access in lockout.report.accesses}
     message = (
@@ -284,20 +284,20 @@ def _unreported_projects(projects: Sequence[Project], lockout: Lockout) -> list[
     ]
 
 
-def _describe_remaining_access(planned: Sequence[RevokePlan]) -> tuple[str, ...]:
+def _describe_remaining_access(plans: Sequence[RevokePlan]) -> tuple[str, ...]:
     """Returns a sentence for each sort of access that the lockout does not end."""
-    disables_projects = all(plan.request.disable_projects for plan in planned)
-    projects = [project for plan in planned for project in plan.projects]
+    disables_projects = all(plan.request.disable_projects for plan in plans)
+    projects = [project for plan in plans for project in plan.projects]
     # Collect the disabled projects of all ControlPlanes, because a project created through one may be used through
     # another.
     disabled = {project.id for project in projects if project.made}
     enabled = [project.exemption for project in projects if project.id not in disabled]
     other_roles = _OTHER_ROLES_ELSEWHERE if disables_projects else _OTHER_ROLES
-    has_database = any(order.kind == MARIADB_DATABASE.kind for plan in planned for order in plan.orders)
+    has_database = any(order.kind == MARIADB_DATABASE.kind for plan in plans for order in plan.orders)
     events = [_EVENTS] if has_database else []
     other_namespaces = [
         f"The tenant can still order from any other namespace that matches {prefix}, if it can create or use one."
-        for prefix in dict.fromkeys(prefix for plan in planned for prefix in plan.prefixes)
+        for prefix in dict.fromkeys(prefix for plan in plans for prefix in plan.prefixes)
     ]
     return (*other_namespaces, *enabled, other_roles, _SHARED_ROLES, *events, _TOKENS, _DELETIONS)
 
@@ -328,12 +328,12 @@ def _show(result: RevokeResult, requests: Sequence[_LockoutRequest], tenant: str
 
 def _show_access(access: AccessEntry, *, undo: bool) -> None:
     """Prints one access of an order. It is not wrapped, so that a command in its message can be copied."""
-    out = show.console()
+    console = show.console()
     state = (_state(access, undo=undo).ljust(_STATE_WIDTH), "green" if access.done else "yellow")
     subject = access.order if access.what == WHOLE_ORDER else f"{access.order}: {access.what}"
-    out.print(Text.assemble(state, show.styled(subject)), soft_wrap=True)
+    console.print(Text.assemble(state, show.styled(subject)), soft_wrap=True)
     if access.message:
-        out.print(Text.assemble(" " * _STATE_WIDTH, show.styled(access.message)), soft_wrap=True)
+        console.print(Text.assemble(" " * _STATE_WIDTH, show.styled(access.message)), soft_wrap=True)
 
 
 def _state(access: AccessEntry, *, undo: bool) -> str:

@@ -39,10 +39,10 @@ class TeamLogin:
             try:
                 _, token = await asyncio.to_thread(login.connect, cloud, _REQUEST_SECONDS)
             except login.KeystoneUnreachable as error:
-                raise CommandError(error.message, more=[] if self.auth_url else [_OTHER_ADDRESS]) from None
+                raise CommandError(error.message, extra_lines=[] if self.auth_url else [_OTHER_ADDRESS]) from None
         return token
 
-    async def wait_until_refused(self, seconds: float) -> None:
+    async def wait_until_rejected(self, seconds: float) -> None:
         """Raises CommandError unless Keystone itself refuses the credential in time. Its cache may delay that."""
         deadline = time.monotonic() + seconds
         while True:

@@ -75,7 +75,7 @@ class _SelfTestSteps:
         if isinstance(result, rotate.RotationResult) and not result.rotated.delivered:
             raise CommandError(f"{result.order} has no new credential: {result.rotated.waits_on}")
         await self.log_in()
-        await self._logins[0].wait_until_refused(self._seconds)
+        await self._logins[0].wait_until_rejected(self._seconds)
         return "Keystone accepts the new credential and rejects the old one"
 
     async def delete(self) -> str:
@@ -83,30 +83,30 @@ class _SelfTestSteps:
         return f"the orders of {self._team.name} were deleted"
 
     async def check_refusal(self) -> str:
-        await self._logins[-1].wait_until_refused(self._seconds)
+        await self._logins[-1].wait_until_rejected(self._seconds)
         return "Keystone rejects the credential of the deleted order"
 
 
 class _StepRunner:
-    """Runs steps and collects their results. With `prints`, each result is printed at once."""
+    """Runs steps and collects their results. With `print_progress`, each result is printed at once."""
 
-    def __init__(self, *, prints: bool) -> None:
+    def __init__(self, *, print_progress: bool) -> None:
         self.steps: list[StepResult] = []
         self.is_interrupted = False
-        self._prints = prints
+        self._prints = print_progress
 
     @property
     def has_passed(self) -> bool:
         return all(step.passed for step in self.steps)
 
-    async def run(self, name: str, action: Callable[[], Awaitable[str]], *, cleans_up: bool = False) -> None:
-        """Runs the step, unless an earlier one has failed. One that `cleans_up` runs anyway."""
-        if not (self.has_passed or cleans_up):
+    async def run(self, name: str, action: Callable[[], Awaitable[str]], *, is_cleanup: bool = False) -> None:
+        """Runs the step, unless an earlier one has failed. With `is_cleanup`, it runs anyway."""
+        if not (self.has_passed or is_cleanup):
             return
-        began = time.monotonic()
+        started_at = time.monotonic()
         task = asyncio.ensure_future(action())
         for number in (signal.SIGINT, signal.SIGTERM):
-            asyncio.get_running_loop().add_signal_handler(number, self._interrupt, task, cleans_up)
+            asyncio.get_running_loop().add_signal_handler(number, self._interrupt, task, is_cleanup)
         passed = False
         advice: list[str] = []
         try:
@@ -118,14 +118,14 @@ class _StepRunner:
             message, *advice = error.lines
         except Exception as error:
             message = describe_error(error)
-        seconds = round(time.monotonic() - began, 1)
+        seconds = round(time.monotonic() - started_at, 1)
         step = StepResult(name=name, passed=passed, seconds=seconds, message=message, remedy=" ".join(advice))
         self.steps.append(step)
         if self._prints:
             _print(step)
 
-    def _interrupt(self, task: asyncio.Future[str], cleans_up: bool) -> None:
-        if self.is_interrupted or not cleans_up:
+    def _interrupt(self, task: asyncio.Future[str], is_cleanup: bool) -> None:
+        if self.is_interrupted or not is_cleanup:
             task.cancel()
         if not self.is_interrupted:
             self.is_interrupted = True
@@ -155,7 +155,7 @@ async def run(
         raise CommandError("--auth-url must be a URL such as https://keystone.example.com:5000/v3", 2) from None
     team = Team(clients, (await clients.clusters()).management, namespace, plane, roles)
     test = _SelfTestSteps(clients, team, roles, address, timeout)
-    report = _StepRunner(prints=output not in show.DATA)
+    report = _StepRunner(print_progress=output not in show.DATA)
     try:
         await report.run("order", test.order)
         await report.run("login", test.log_in)
@@ -163,7 +163,7 @@ async def run(
     finally:
         # Delete the test orders even if printing a result fails, as it does when stdout is a closed pipe.
         if team.uids:
-            await report.run("delete", test.delete, cleans_up=True)
+            await report.run("delete", test.delete, is_cleanup=True)
     if not report.is_interrupted:
         await report.run("refusal", test.check_refusal)
 

@@ -68,13 +68,13 @@ class Team:
                     existing = await self._read_all()
                     if len(existing) < len(self._manifests):
                         raise CommandError(f"an order of {self.name} was deleted by someone else during the test")
-                    unready = [order for order in existing if not order.ready]
-                    if not unready:
+                    unready_orders = [order for order in existing if not order.ready]
+                    if not unready_orders:
                         return
-                    if refused := next(filter(_is_refused, unready), None):
-                        raise CommandError(_cause(refused), more=_advice(refused))
-                    await self._check_korc(unready)
-                    wait.blame(unready[0])
+                    if refused := next(filter(_is_rejected, unready_orders), None):
+                        raise CommandError(_cause(refused), extra_lines=_advice(refused))
+                    await self._check_korc(unready_orders)
+                    wait.blame(unready_orders[0])
 
     async def delete(self, seconds: float) -> None:
         """Deletes the orders and waits until all are gone. Raises CommandError or ClusterError."""
@@ -91,16 +91,16 @@ class Team:
                         if not order.deleting:
                             await self._cluster.delete(self._kinds[order.kind], order.namespace, order.name, order.uid)
 
-    async def _check_korc(self, unready: Sequence[Order]) -> None:
+    async def _check_korc(self, unready_orders: Sequence[Order]) -> None:
         """Raises CommandError if K-ORC cannot grant roles.
 
         The reason alone is no proof, because an outage has it too.
         """
-        for order in unready:
+        for order in unready_orders:
             if order.reason == "RoleAssignmentError" and await self._cluster.group_lacks(KORC_ROLE_ASSIGNMENT):
                 raise CommandError(
                     _cause(order),
-                    more=[f"Install {role_assignment.NEEDED_KORC}. Until then, {role_assignment.NO_LOGINS}."],
+                    extra_lines=[f"Install {role_assignment.NEEDED_KORC}. Until then, {role_assignment.NO_LOGINS}."],
                 )
 
     async def _create(self, manifest: Object) -> None:
@@ -171,7 +171,7 @@ async def _timeout_with_progress(goal: str, seconds: float) -> AsyncIterator[_Wa
         async with asyncio.timeout(seconds):
             yield wait
     except TimeoutError:
-        raise CommandError(f"not {goal} after {seconds:g} s. {wait.cause}", more=wait.advice) from None
+        raise CommandError(f"not {goal} after {seconds:g} s. {wait.cause}", extra_lines=wait.advice) from None
 
 
 def _cause(order: Order) -> str:
@@ -197,7 +197,7 @@ def _advice(order: Order) -> list[str]:
     return [entry.for_order(order.ref, order.control_plane)]
 
 
-def _is_refused(order: Order) -> bool:
+def _is_rejected(order: Order) -> bool:
     """True if waiting is useless, because the plane does not exist or does not consent."""
     if order.reason in (gates.CONTROL_PLANE_NOT_FOUND, gates.ACCESS_REVOKED):
         return True

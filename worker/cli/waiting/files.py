@@ -43,12 +43,12 @@ class ManifestOrder(NamedTuple):
     name: str
 
 
-def orders(known: Sequence[Kind], paths: Sequence[str], *, recursive: bool) -> list[ManifestOrder]:
+def orders(known_kinds: Sequence[Kind], paths: Sequence[str], *, recursive: bool) -> list[ManifestOrder]:
     """Returns the orders in these files and folders. `-` is the standard input. Raises UsageError."""
     declared = []
     for source, content in _read_files(paths, recursive):
         for manifest in _flatten_lists(source, _parse_documents(source, content)):
-            if not _is_order(known, source, manifest):
+            if not _is_order(known_kinds, source, manifest):
                 continue
             meta = manifest.get("metadata")
             if not isinstance(meta, dict) or not isinstance(meta.get("name"), str):
@@ -62,18 +62,18 @@ def orders(known: Sequence[Kind], paths: Sequence[str], *, recursive: bool) -> l
     return declared
 
 
-def _is_order(known: Sequence[Kind], source: str, manifest: dict[str, Any]) -> bool:
+def _is_order(known_kinds: Sequence[Kind], source: str, manifest: dict[str, Any]) -> bool:
     """True if the manifest is an order. Raises UsageError if it is one with a misspelt kind, group or version."""
     api_version = str(manifest.get("apiVersion") or "")
     name = str(manifest.get("kind") or "")
-    if any((kind.api_version, kind.kind) == (api_version, name) for kind in known):
+    if any((kind.api_version, kind.kind) == (api_version, name) for kind in known_kinds):
         return True
 
-    spellings = {word.lower(): kind for kind in known for word in (kind.kind, kind.plural)}
+    spellings = {word.lower(): kind for kind in known_kinds for word in (kind.kind, kind.plural)}
     spellings |= {short: spellings[of.lower()] for short, of in SHORT_NAMES.items() if of.lower() in spellings}
     near = difflib.get_close_matches(name.lower(), spellings, 1, _SIMILAR)
     group = api_version.rpartition("/")[0].lower()
-    groups = {kind.group for kind in known}
+    groups = {kind.group for kind in known_kinds}
     in_our_group = bool(difflib.get_close_matches(group, groups, 1, 0.7))
     spec = manifest.get("spec")
     names_plane = isinstance(spec, dict) and "controlPlaneRef" in spec
@@ -88,7 +88,7 @@ def _is_order(known: Sequence[Kind], source: str, manifest: dict[str, Any]) -> b
     # Check the API group too, because the resources of other operators also have a controlPlaneRef.
     has_spec_of_order = names_plane and (in_our_group or not group)
     if lacks_kind or has_spec_of_order:
-        kinds = ", ".join(kind.kind for kind in known)
+        kinds = ", ".join(kind.kind for kind in known_kinds)
         raise click.UsageError(f"{source} has {subject}, which is not an order. Valid kinds: {kinds}.")
     # Only warn, because CobaltCore has more kinds in our API group, and other operators have kinds with the same names.
     if in_our_group or name.lower() in spellings:

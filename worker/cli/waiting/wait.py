@@ -67,26 +67,28 @@ async def run(
     output: str,
 ) -> int:
     deadline = time.monotonic() + timeout
-    awaited = [await _prepare_wait(clients, ref, goal) for ref in await _resolve_orders(clients, named, goal, output)]
-    await _poll(clients, awaited, deadline)
+    awaited_orders = [
+        await _prepare_wait(clients, ref, goal) for ref in await _resolve_orders(clients, named, goal, output)
+    ]
+    await _poll(clients, awaited_orders, deadline)
     results = tuple(
-        WaitResult(order=order.ref.workflow_id, state=order.state) for order in awaited if not order.obstacle
+        WaitResult(order=order.ref.workflow_id, state=order.state) for order in awaited_orders if not order.obstacle
     )
     if output not in show.DATA:
         for result in results:
             print(f"{result.order}: {result.state}")
-    if late := _late_orders(awaited, timeout, brief=output not in show.DATA):
-        raise CommandError(late[0], more=late[1:])
+    if late := _late_orders(awaited_orders, timeout, brief=output not in show.DATA):
+        raise CommandError(late[0], extra_lines=late[1:])
     if output in show.DATA:
         show.print_data(results[0] if isinstance(named, OrderName) else WaitReport(orders=results), output)
     return 0
 
 
-def _late_orders(awaited: Sequence[_AwaitedOrder], timeout: float, *, brief: bool) -> list[str]:
+def _late_orders(awaited_orders: Sequence[_AwaitedOrder], timeout: float, *, brief: bool) -> list[str]:
     """Returns a line for each order that has not reached its goal. With `brief`, a common obstacle appears once."""
     lines = []
     first_with: dict[str, str] = {}
-    for order in awaited:
+    for order in awaited_orders:
         if not order.obstacle:
             continue
         name = order.ref.workflow_id
@@ -102,13 +104,13 @@ async def _resolve_orders(
     if not isinstance(named, Selection):
         names = [named] if isinstance(named, OrderName) else named
         return [OrderRef(**name._asdict()) for name in dict.fromkeys(names)]
-    listed = await selecting.list_selected(clients, named)
-    selecting.report_unread(listed, named, clients.settings)
-    if listed.failed:
+    order_list = await selecting.list_selected(clients, named)
+    selecting.report_unread(order_list, named, clients.settings)
+    if order_list.failed:
         # The causes are on stderr already, but a script that reads the JSON error needs them too.
-        causes = [failure.sentence for failure in listed.unread] if output == "json" else []
-        raise CommandError("the orders could not be listed", more=causes)
-    refs = [order.ref for order in listed.orders if selecting.Filter(named).matches(order)]
+        causes = [failure.sentence for failure in order_list.unread] if output == "json" else []
+        raise CommandError("the orders could not be listed", extra_lines=causes)
+    refs = [order.ref for order in order_list.orders if selecting.Filter(named).matches(order)]
     # An empty selection is an error, except when waiting for a deletion, where it means success.
     if goal.condition and not refs:
         raise CommandError(f"no orders match{named.in_namespace}")
@@ -121,21 +123,21 @@ async def _prepare_wait(clients: CliClients, ref: OrderRef, goal: WaitGoal) -> _
     return _AwaitedOrder(ref, clients.kinds[ref.kind], await lookup.home(clients, ref), goal)
 
 
-def _condition_type(clients: CliClients, kind: str, typed: str) -> str:
+def _condition_type(clients: CliClients, kind: str, spelling: str) -> str:
     """Returns a condition's type in its proper case, such as `Ready` for `ready`.
 
     Raises CommandError if it is unknown.
     """
-    if typed.lower() == READY.lower():
+    if spelling.lower() == READY.lower():
         # Return early in the usual case, to avoid the slow import of the kind's declaration.
         return READY
     types = {type_.lower(): type_ for type_ in (READY, *clients.declaration(kind).condition_types)}
-    if typed.lower() not in types:
-        raise CommandError(f"a {kind} has no condition {typed!r}, only {', '.join(types.values())}", 2)
-    return types[typed.lower()]
+    if spelling.lower() not in types:
+        raise CommandError(f"a {kind} has no condition {spelling!r}, only {', '.join(types.values())}", 2)
+    return types[spelling.lower()]
 
 
-async def _poll(clients: CliClients, awaited: Sequence[_AwaitedOrder], deadline: float) -> None:
+async def _poll(clients: CliClients, awaited_orders: Sequence[_AwaitedOrder], deadline: float) -> None:
     """Reads the orders repeatedly until all have reached their goal, or until the deadline.
 
     It prints each obstacle once, on stderr. The first and the last round read every unfinished order, and the rounds
@@ -146,7 +148,7 @@ async def _poll(clients: CliClients, awaited: Sequence[_AwaitedOrder], deadline:
     while True:
         is_last = time.monotonic() >= deadline
         unfinished = 0
-        for order in awaited:
+        for order in awaited_orders:
             if not order.obstacle:
                 continue
             if unfinished >= _POLLED and not (is_first or is_last):
@@ -158,7 +160,7 @@ async def _poll(clients: CliClients, awaited: Sequence[_AwaitedOrder], deadline:
             # Print no progress on the last poll, because the timeout error lists what each order is waiting for.
             if order.obstacle not in printed and not is_last and unfinished <= _POLLED:
                 printed.add(order.obstacle)
-                subject = f" for {order.ref.workflow_id}" if len(awaited) > 1 else ""
+                subject = f" for {order.ref.workflow_id}" if len(awaited_orders) > 1 else ""
                 print_stderr(f"waiting{subject}: {order.obstacle}")
         if is_last or not unfinished:
             return
@@ -166,30 +168,30 @@ async def _poll(clients: CliClients, awaited: Sequence[_AwaitedOrder], deadline:
         await asyncio.sleep(_POLL_SECONDS)
 
 
-async def _read_obstacle(clients: CliClients, awaited: _AwaitedOrder) -> str:
+async def _read_obstacle(clients: CliClients, order: _AwaitedOrder) -> str:
     """Reads the order, records its uid, and returns its obstacle. Raises CommandError if it cannot reach the goal."""
-    ref = awaited.ref
+    ref = order.ref
     try:
-        raw = await awaited.cluster.get(awaited.kind, ref.namespace, ref.name)
+        raw = await order.cluster.get(order.kind, ref.namespace, ref.name)
     except ClusterError as error:
         if not error.transient:
             raise
         return describe_error(error)
 
-    awaits_deletion = not awaited.goal.condition
+    awaits_deletion = not order.goal.condition
     if raw is None:
         if awaits_deletion:
             return ""
-        if awaited.uid:
+        if order.uid:
             raise CommandError(f"{ref.workflow_id} was deleted")
         raise await lookup.not_found_error(clients, ref)
-    if awaits_deletion and awaited.uid not in ("", raw["metadata"]["uid"]):
+    if awaits_deletion and order.uid not in ("", raw["metadata"]["uid"]):
         # The UID has changed, so the awaited order was deleted, and this is a new one with the same name.
         return ""
-    awaited.uid = raw["metadata"]["uid"]
-    obstacle = _why_goal_not_reached(awaited.kind, raw, awaited.goal)
+    order.uid = raw["metadata"]["uid"]
+    obstacle = _why_goal_not_reached(order.kind, raw, order.goal)
     if not obstacle:
-        _warn_of_rotation(clients, ref, orders.order_of(awaited.kind, "", raw))
+        _warn_of_rotation(clients, ref, orders.order_of(order.kind, "", raw))
     return obstacle
 
 
@@ -198,7 +200,7 @@ def _warn_of_rotation(clients: CliClients, ref: OrderRef, order: orders.Order) -
         return
     kind = clients.declaration(ref.kind)
     if rotations.waits_for_rotation(order, kind):
-        in_grace = kind.credential is not None and kind.credential(order.spec, order.status).waits
+        in_grace = kind.credential is not None and kind.credential(order.spec, order.status).waits_for_grace_period
         cause = " for a grace period to end" if in_grace else ""
         name = ref.workflow_id
         print_stderr(

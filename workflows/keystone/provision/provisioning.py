@@ -37,58 +37,58 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import includes
 
 
-def decide_managed_resource(order: OrderRef, probed: ManagedResource, seen: Observed) -> ChildState:
+def decide_managed_resource(order: OrderRef, resource: ManagedResource, observed: Observed) -> ChildState:
     """Returns the child's state and next writes. The first check that applies decides."""
-    child = seen.of(probed.child)
-    if refused := _check_name_is_usable(probed, child):
+    child = observed.get(resource.child)
+    if refused := _check_name_is_usable(resource, child):
         return refused
 
-    wanted = adoption.next_manifest(probed.child, child, seen.uid, adopt=probed.adopt)
+    desired = adoption.next_manifest(resource.child, child, observed.uid, adopt=resource.adopt)
     if child is None:
-        return creation.decide_new(order, probed, wanted, seen)
+        return creation.decide_new(order, resource, desired, observed)
 
-    wanted = legacy.keep_nameless(wanted, child, adopt=probed.adopt)
+    desired = legacy.keep_nameless(desired, child, adopt=resource.adopt)
     not_own = (
-        check_writable(child, wanted, probed.marks, seen)
-        or _check_left_by_earlier_order(order, probed, child, seen)
-        or legacy.check_shared(probed, child, seen)
-        or _check_adopted_foreign(probed, child, seen)
-        or _check_replaced_project(probed, child)
+        check_writable(child, desired, resource.marks, observed)
+        or _check_left_by_earlier_order(order, resource, child, observed)
+        or legacy.check_shared(resource, child, observed)
+        or _check_adopted_foreign(resource, child, observed)
+        or _check_replaced_project(resource, child)
     )
     if not_own:
         return not_own
     state = (
-        _check_refused_as_duplicate(probed, child, wanted, seen)
-        or _update_if_outdated(probed, child, wanted, seen)
-        or _apply_deletion_policy(probed, child, wanted, seen)
-        or _retry_if_stopped(probed, child, wanted, seen)
-        or updates.check_deleted_in_keystone(probed, child, wanted, seen)
-        or updates.check_disabled(probed, child, wanted, seen)
-        or _state_from_korc_status(probed, child, wanted, seen)
+        _check_refused_as_duplicate(resource, child, desired, observed)
+        or _update_if_outdated(resource, child, desired, observed)
+        or _apply_deletion_policy(resource, child, desired, observed)
+        or _retry_if_stopped(resource, child, desired, observed)
+        or updates.check_deleted_in_keystone(resource, child, desired, observed)
+        or updates.check_disabled(resource, child, desired, observed)
+        or _state_from_korc_status(resource, child, desired, observed)
     )
     return ids.with_id_recorded(state, child)
 
 
-def _check_name_is_usable(probed: ManagedResource, child: Child | None) -> ChildState | None:
+def _check_name_is_usable(resource: ManagedResource, child: Child | None) -> ChildState | None:
     """Rejects a name that begins like an interim name, is too long, or has white space at one end.
 
     Under such a name the order could get a resource that it did not ask for, so `adopt` does not permit it either.
     """
-    name = probed.child["spec"]["resource"]["name"]
+    name = resource.child["spec"]["resource"]["name"]
     remedy = "Delete this order and create one with another name."
     if keystone_name_key(name).strip().startswith(adoption.INTERIM):
         cause = f"begins with {adoption.INTERIM!r}, which is reserved for resources that are being created"
-        return ChildState(phase=Phase.COLLISION, message=f"The name of {probed.wording.named} {cause}. {remedy}")
+        return ChildState(phase=Phase.COLLISION, message=f"The name of {resource.wording.title} {cause}. {remedy}")
 
-    if probed.child["kind"] == KORC_PROJECT and len(name) > LONGEST_PROJECT_NAME:
+    if resource.child["kind"] == KORC_PROJECT and len(name) > LONGEST_PROJECT_NAME:
         cause = f"has more than {LONGEST_PROJECT_NAME} characters, which is Keystone's limit"
-        return ChildState(phase=Phase.REFUSED, message=f"The name of {probed.wording.named} {cause}. {remedy}")
+        return ChildState(phase=Phase.REFUSED, message=f"The name of {resource.wording.title} {cause}. {remedy}")
 
     has_name_already = child is not None and bool(child.status.id) and not adoption.declares_temporary_name(child)
     # Reject surrounding whitespace only for a new resource, so that an existing order keeps working.
     if name != name.strip() and not has_name_already:
         cause = "has leading or trailing whitespace, which Keystone would remove or hide"
-        return ChildState(phase=Phase.REFUSED, message=f"The name of {probed.wording.named} {cause}. {remedy}")
+        return ChildState(phase=Phase.REFUSED, message=f"The name of {resource.wording.title} {cause}. {remedy}")
     return None
 
 
@@ -96,47 +96,47 @@ def _check_name_is_usable(probed: ManagedResource, child: Child | None) -> Child
 
 
 def _check_left_by_earlier_order(
-    order: OrderRef, probed: ManagedResource, child: Child, seen: Observed
+    order: OrderRef, resource: ManagedResource, child: Child, observed: Observed
 ) -> ChildState | None:
     """Rejects a child that an earlier order of this name created for another resource."""
-    if former := adoption.describe_other_identity(child, probed.child, seen.ids):
+    if former := adoption.describe_other_identity(child, resource.child, observed.ids):
         effect = (
             "leaves that resource in Keystone"
-            if probed.retain or adoption.keeps_resource_on_delete(child)
+            if resource.retain or adoption.keeps_resource_on_delete(child)
             else "removes that resource"
         )
         message = (
-            f"{mention(probed.child)} was created for {former} by an earlier order with the same name, and cannot be"
-            f" reused for {probed.wording.named}. Delete this order, which {effect}, and then create it again."
+            f"{mention(resource.child)} was created for {former} by an earlier order with the same name, and cannot be"
+            f" reused for {resource.wording.title}. Delete this order, which {effect}, and then create it again."
         )
         return ChildState(phase=Phase.REFUSED, message=message)
-    if adoption.was_started_by_other_order(child, seen.uid):
+    if adoption.was_started_by_other_order(child, observed.uid):
         # The child still has its temporary name, so this order can reuse it after claiming the real name.
-        return creation.take_claim(order, probed, seen)
+        return creation.take_claim(order, resource, observed)
     return None
 
 
-def _check_adopted_foreign(probed: ManagedResource, child: Child, seen: Observed) -> ChildState | None:
+def _check_adopted_foreign(resource: ManagedResource, child: Child, observed: Observed) -> ChildState | None:
     """Abandons a child for which K-ORC has adopted a foreign resource, after the order's own had vanished.
 
     The foreign resource stays in Keystone, and the order starts again with the probe.
     """
-    if probed.adopt or not adoption.has_adopted_foreign(child, seen.ids):
+    if resource.adopt or not adoption.has_adopted_foreign(child, observed.ids):
         return None
-    own_id = adoption.known_id(child, seen.ids)
+    own_id = adoption.known_id(child, observed.ids)
     message = (
-        f"The order's {probed.wording.named} ({own_id}) no longer exists in Keystone. A different resource now has"
-        f" that name in {probed.wording.where}: {child.status.id}. {probed.wording.remedy}"
+        f"The order's {resource.wording.title} ({own_id}) no longer exists in Keystone. A different resource now has"
+        f" that name in {resource.wording.scope}: {child.status.id}. {resource.wording.remedy}"
     )
-    return ChildState(phase=Phase.COLLISION, message=message, writes=(detach_and_delete(child, probed.child),))
+    return ChildState(phase=Phase.COLLISION, message=message, writes=(detach_and_delete(child, resource.child),))
 
 
-def _check_replaced_project(probed: ManagedResource, child: Child) -> ChildState | None:
+def _check_replaced_project(resource: ManagedResource, child: Child) -> ChildState | None:
     """Reports that K-ORC has created a second project. A person decides, because either may contain the team's data."""
     if not ids.is_replaced_project(child):
         return None
     message = (
-        f"{probed.wording.subject} had ID {ids.recorded_id(child)}, but K-ORC could not find it and created project"
+        f"{resource.wording.subject} had ID {ids.recorded_id(child)}, but K-ORC could not find it and created project"
         f" {child.status.id}. If the previous project still exists, the platform team can switch back to it: stop"
         " K-ORC and c5c3-orders, and run `c5c3-orders after-restore`. To use the new project instead, the platform"
         f" team can run `{ids.command_to_record(child, child.status.id)}`. Either way, the unused project and its role"
@@ -146,7 +146,7 @@ def _check_replaced_project(probed: ManagedResource, child: Child) -> ChildState
 
 
 def _check_refused_as_duplicate(
-    probed: ManagedResource, child: Child, wanted: Body, seen: Observed
+    resource: ManagedResource, child: Child, desired: Body, observed: Observed
 ) -> ChildState | None:
     """Handles a child for which Keystone has answered 409, because another resource took the name after the probe.
 
@@ -155,133 +155,141 @@ def _check_refused_as_duplicate(
     """
     if not korc.has_name_conflict(child) or not adoption.never_had_real_name(child):
         return None
-    if probed.adopt and child.status.id:
+    if resource.adopt and child.status.id:
         # Recreate the child, because K-ORC adopts an existing resource only for an object that has no ID yet.
-        message = f"{mention(probed.child)} is being recreated to adopt {probed.wording.named}."
-        return waiting_for_write(child, message, write(WriteOperation.DELETE, probed.child))
+        message = f"{mention(resource.child)} is being recreated to adopt {resource.wording.title}."
+        return waiting_for_write(child, message, write(WriteOperation.DELETE, resource.child))
     return (
-        _find_restored_project(probed, child, wanted, seen)
-        or _delete_if_name_is_taken(probed, child, seen)
-        or retry_terminal_error(child, seen)
+        _find_restored_project(resource, child, desired, observed)
+        or _delete_if_name_is_taken(resource, child, observed)
+        or retry_terminal_error(child, observed)
     )
 
 
-def _find_restored_project(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
+def _find_restored_project(
+    resource: ManagedResource, child: Child, desired: Body, observed: Observed
+) -> ChildState | None:
     """Lets a restored child find its project, whose tags have changed. Returns None if the project is not the order's.
 
     K-ORC searches by all the child's tags, and then tries to create the project. The order's tag alone decides here.
     """
     if child.kind != KORC_PROJECT or not adoption.order_tags(child):
         return None
-    obstacle = probing.check_name(probed, child, seen)
+    obstacle = probing.check_name(resource, child, observed)
     if obstacle is not None and obstacle.phase is not Phase.COLLISION:
         return obstacle
-    probe = probed.live_probe(seen)
+    probe = resource.live_probe(observed)
     if not probe.status.id:
         return None
     is_foreign = adoption.order_tags(child).isdisjoint(probe.status.resource.get("tags") or ())
     # Trust a missing tag only when the probe's status is complete, because K-ORC reports the ID before the tags.
-    if is_foreign and korc.up_to_date(probe):
+    if is_foreign and korc.is_up_to_date(probe):
         return None
     return (
-        drift.check_unchanged(probed, child, wanted, seen)
-        or drift.check_import_is_recent(probed, seen)
-        or retry_terminal_error(child, seen)
+        drift.check_unchanged(resource, child, desired, observed)
+        or drift.check_import_is_recent(resource, observed)
+        or retry_terminal_error(child, observed)
     )
 
 
-def _delete_if_name_is_taken(probed: ManagedResource, child: Child, seen: Observed) -> ChildState | None:
+def _delete_if_name_is_taken(resource: ManagedResource, child: Child, observed: Observed) -> ChildState | None:
     """Probes for the real name of a child whose resource does not have it yet. Returns None if the name is free.
 
     If it is taken, the child is deleted together with the report of the collision. The report alone would leave the
     child's resource in Keystone under its interim name, unused, for as long as the collision lasts. Without the child,
     the order is back at its first probe, and starts again once the name is free.
     """
-    obstacle = probing.check_name(probed, child, seen)
+    obstacle = probing.check_name(resource, child, observed)
     if obstacle is None or obstacle.phase is not Phase.COLLISION:
         return obstacle
     if obstacle.writes:
         # The probe's result is stale, so repeat the probe before deleting the child.
         return obstacle
-    return replace(obstacle, writes=(write(WriteOperation.DELETE, probed.child),))
+    return replace(obstacle, writes=(write(WriteOperation.DELETE, resource.child),))
 
 
 # -- writes to an existing child --------------------------------------------------------------------------------------
 
 
-def _update_if_outdated(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
+def _update_if_outdated(
+    resource: ManagedResource, child: Child, desired: Body, observed: Observed
+) -> ChildState | None:
     """Applies the manifest to a child that differs from it, once that is safe."""
-    if matches_manifest(child, wanted):
+    if matches_manifest(child, desired):
         return None
-    update = drift.apply_manifest(probed, child, wanted)
-    if includes(child.spec, wanted["spec"]):
+    update = drift.apply_manifest(resource, child, desired)
+    if includes(child.spec, desired["spec"]):
         # Only the metadata changes. That does not make K-ORC update Keystone, so no safety check is needed.
         return update
-    return _check_safe_to_wake_korc(probed, child, wanted, seen) or update
+    return _check_safe_to_wake_korc(resource, child, desired, observed) or update
 
 
-def _apply_deletion_policy(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
+def _apply_deletion_policy(
+    resource: ManagedResource, child: Child, desired: Body, observed: Observed
+) -> ChildState | None:
     """Sets whether the resource outlives the child, once that is safe."""
-    if probed.retain is None or probed.retain == adoption.keeps_resource_on_delete(child):
+    if resource.retain is None or resource.retain == adoption.keeps_resource_on_delete(child):
         return None
-    message = f"Applying the order's deletion policy to {mention(probed.child)}."
-    change = waiting_for_write(child, message, set_deletion_policy(child, retain=probed.retain))
-    return _check_safe_to_wake_korc(probed, child, wanted, seen) or change
+    message = f"Applying the order's deletion policy to {mention(resource.child)}."
+    change = waiting_for_write(child, message, set_deletion_policy(child, retain=resource.retain))
+    return _check_safe_to_wake_korc(resource, child, desired, observed) or change
 
 
-def _retry_if_stopped(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
+def _retry_if_stopped(resource: ManagedResource, child: Child, desired: Body, observed: Observed) -> ChildState | None:
     """Makes K-ORC try again on a child on which it has stopped, once that is safe."""
-    retry = _next_attempt(probed, child, seen)
+    retry = _next_attempt(resource, child, observed)
     # A retry without writes is still waiting for its backoff, so it needs no safety check yet.
     if retry is None or not retry.writes:
         return retry
-    return _check_safe_to_wake_korc(probed, child, wanted, seen) or retry
+    return _check_safe_to_wake_korc(resource, child, desired, observed) or retry
 
 
-def _next_attempt(probed: ManagedResource, child: Child, seen: Observed) -> ChildState | None:
+def _next_attempt(resource: ManagedResource, child: Child, observed: Observed) -> ChildState | None:
     """Returns a retry for a child on which K-ORC has given up although another attempt can succeed, or else None."""
-    if refreshing := overdue_refresh(child, seen):
+    if refreshing := overdue_refresh(child, observed):
         return refreshing
 
     # A 409 means that the resource appeared between K-ORC's search and its create request. With `adopt`, a retry adopts
     # that resource.
-    can_adopt_duplicate = probed.adopt and korc.has_name_conflict(child) and not child.status.id
+    can_adopt_duplicate = resource.adopt and korc.has_name_conflict(child) and not child.status.id
     if korc.stopped_on_transient_error(child) or can_adopt_duplicate:
-        return retry_terminal_error(child, seen)
+        return retry_terminal_error(child, observed)
 
     if not child.status.id and korc.is_idle(child) and korc.terminal_error(child) is None:
         # The ID is missing from the status. Trigger a reconciliation, because K-ORC would not search for the resource
         # again by itself.
         message = (
-            f"{mention(probed.child)} has no Keystone ID in its status. K-ORC will search for the resource in"
+            f"{mention(resource.child)} has no Keystone ID in its status. K-ORC will search for the resource in"
             " Keystone again."
         )
-        return waiting_for_write(child, message, force_korc_retry(child, seen.now))
+        return waiting_for_write(child, message, force_korc_retry(child, observed.now))
     return None
 
 
-def _state_from_korc_status(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState:
+def _state_from_korc_status(resource: ManagedResource, child: Child, desired: Body, observed: Observed) -> ChildState:
     """Returns the state that K-ORC reports, and wakes K-ORC if it is backing off after failed attempts."""
-    reported = state_of(child, is_ready=_is_ready(probed, child, wanted))
-    wake_up = waking.guarded_wake_up(child, seen)
+    reported = state_of(child, is_ready=_is_ready(resource, child, desired))
+    wake_up = waking.guarded_wake_up(child, observed)
     if reported.ready or not wake_up:
-        return updates.with_probe_deletion(probed, seen, reported)
-    return _check_safe_to_wake_korc(probed, child, wanted, seen, failure=reported) or replace(reported, writes=wake_up)
+        return updates.with_probe_deletion(resource, observed, reported)
+    return _check_safe_to_wake_korc(resource, child, desired, observed, failure=reported) or replace(
+        reported, writes=wake_up
+    )
 
 
-def _is_ready(probed: ManagedResource, child: Child, wanted: Body) -> bool:
+def _is_ready(resource: ManagedResource, child: Child, desired: Body) -> bool:
     if not child.status.id:
         return False
-    if not probed.any_generation:
-        return korc.up_to_date(child)
+    if not resource.any_generation:
+        return korc.is_up_to_date(child)
     # Other updates may still be pending, but the child is not ready until its temporary name has been replaced in
     # Keystone.
-    name = wanted["spec"]["resource"].get("name")
-    return korc.available(child) and child.status.resource.get("name", name) == name
+    name = desired["spec"]["resource"].get("name")
+    return korc.is_available(child) and child.status.resource.get("name", name) == name
 
 
 def _check_safe_to_wake_korc(
-    probed: ManagedResource, child: Child, wanted: Body, seen: Observed, failure: ChildState | None = None
+    resource: ManagedResource, child: Child, desired: Body, observed: Observed, failure: ChildState | None = None
 ) -> ChildState | None:
     """Checks that waking K-ORC neither adopts a foreign resource nor undoes an administrator's change.
 
@@ -291,25 +299,27 @@ def _check_safe_to_wake_korc(
     """
     if not child.status.id:
         # Without an ID, K-ORC searches Keystone by name and adopts whatever it finds.
-        return _check_search_by_name(probed, child, wanted, seen)
+        return _check_search_by_name(resource, child, desired, observed)
     # Handle a resource that exists under its temporary name and is about to be renamed.
     if adoption.awaits_real_name(child):
-        if child.kind == KORC_SERVICE and not probed.adopt:
+        if child.kind == KORC_SERVICE and not resource.adopt:
             # Check that the real name is still free, because Keystone allows duplicate service names, unlike user
             # names.
-            return _delete_if_name_is_taken(probed, child, seen)
-        if korc.was_just_fetched(child, seen.now):
+            return _delete_if_name_is_taken(resource, child, observed)
+        if korc.was_just_fetched(child, observed.now):
             # Skip the drift check, because K-ORC created the resource only seconds ago.
             return None
-    return updates.check_drift_before_write(probed, child, wanted, seen, failure)
+    return updates.check_drift_before_write(resource, child, desired, observed, failure)
 
 
-def _check_search_by_name(probed: ManagedResource, child: Child, wanted: Body, seen: Observed) -> ChildState | None:
+def _check_search_by_name(
+    resource: ManagedResource, child: Child, desired: Body, observed: Observed
+) -> ChildState | None:
     """Implements `_check_safe_to_wake_korc` for a child without an id, whose resource K-ORC will search for by name.
 
     Returns None if that search is harmless: the name is free, is the order's own, or the order may adopt its resource.
     """
-    if probed.adopt:
+    if resource.adopt:
         # With `adopt`, the order accepts any resource that has this name.
         return None
     if adoption.can_adopt_only_own(child) or legacy.is_nameless(child):
@@ -318,14 +328,14 @@ def _check_search_by_name(probed: ManagedResource, child: Child, wanted: Body, s
     if not korc.is_idle(child):
         # K-ORC is already searching for this name, so triggering another attempt adds no risk.
         return None
-    if obstacle := probing.check_name(probed, child, seen):
+    if obstacle := probing.check_name(resource, child, observed):
         # Wait, because the probe has no result yet or has found someone else's resource.
         return obstacle
 
-    probe = probed.live_probe(seen)
+    probe = resource.live_probe(observed)
     if not probe.status.id:
         # No resource in Keystone has this name, so there is nothing that K-ORC could adopt.
         return None
     # The probe found the order's own resource. Check it for manual changes, because K-ORC will overwrite it with the
     # spec.
-    return drift.check_unchanged(probed, child, wanted, seen) or drift.check_import_is_recent(probed, seen)
+    return drift.check_unchanged(resource, child, desired, observed) or drift.check_import_is_recent(resource, observed)

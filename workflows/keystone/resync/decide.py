@@ -18,7 +18,7 @@ from datetime import datetime, timedelta
 from workflows.api import kinds
 from workflows.api.child import Child
 from workflows.api.rotation import application_credential_of
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.declaration.inspection import Inspection
 from workflows.keystone import findings, korc, lookup
 from workflows.keystone.provision import adoption
@@ -71,76 +71,78 @@ class DriftCheck:
 
     request: InspectionInput
     inspection: Inspection
-    children: Manifests
+    children: ChildManifests
 
-    def subjects(self, seen: Observed) -> list[Child]:
+    def subjects(self, observed: Observed) -> list[Child]:
         """Returns the children whose resources an inspection checks in Keystone."""
         return self._children_for_conditions(
-            {verdict.type for verdict in self.request.verdicts if self._is_checked(verdict)}, seen
+            {verdict.type for verdict in self.request.verdicts if self._is_checked(verdict)}, observed
         )
 
     def _is_checked(self, verdict: Verdict) -> bool:
-        return verdict.status or verdict.reason in self.inspection.inspector.despite
+        return verdict.status or verdict.reason in self.inspection.inspector.inspected_reasons
 
-    def _children_for_conditions(self, types: Collection[str], seen: Observed) -> list[Child]:
+    def _children_for_conditions(self, types: Collection[str], observed: Observed) -> list[Child]:
         """Returns the children whose findings are reported on these condition types."""
-        candidates = filter(self._is_subject, seen.children.values())
-        subjects = [child for child in candidates if self._condition_type_of(child) in types]
-        return sorted(subjects, key=lambda child: (KINDS.index(child.kind), child.metadata.name))
+        candidates = filter(self._is_subject, observed.children.values())
+        inspected_children = [child for child in candidates if self._condition_type_of(child) in types]
+        return sorted(inspected_children, key=lambda child: (KINDS.index(child.kind), child.metadata.name))
 
-    def start_if_due(self, new_id: str, seen: Observed) -> InspectionState:
+    def start_if_due(self, new_id: str, observed: Observed) -> InspectionState:
         """Starts an inspection with the id `new_id` if one is due, and returns the resulting state.
 
         A pending inspection is dropped if the order is paused or has nothing to check.
         """
         state = self.request.state
-        if self._is_paused or not self.subjects(seen):
+        if self._is_paused or not self.subjects(observed):
             return state.dropped()
         if state.id:
             # An inspection is already in progress, so do not start another.
             return state
-        due_at = self._due_at(state, seen)
-        if due_at is None or due_at > seen.now:
+        due_at = self._due_at(state, observed)
+        if due_at is None or due_at > observed.now:
             return state
-        return state.model_copy(update={"id": new_id, "asked_at": seen.now, "wanted": False})
+        return state.model_copy(update={"id": new_id, "asked_at": observed.now, "wanted": False})
 
-    def reply(self, state: InspectionState, seen: Observed) -> InspectionProgress:
-        return probes.decide_inspection(state.id, self.subjects(seen), self.children, seen)
+    def progress(self, state: InspectionState, observed: Observed) -> InspectionProgress:
+        return probes.decide_inspection(state.id, self.subjects(observed), self.children, observed)
 
-    def final_writes(self, reply: InspectionProgress, seen: Observed) -> FinalWrites:
+    def final_writes(self, progress: InspectionProgress, observed: Observed) -> FinalWrites:
         writes: list[Write] = []
-        for child in self.subjects(seen):
-            if child.metadata.uid in reply.findings:
-                writes += record.store_finding(child, reply.findings[child.metadata.uid])
-        writes += self._lost_claims(reply, seen)
-        writes += probes.discard_all(probes.own_probes(self.children, seen), seen, failing=bool(reply.failure))
+        for child in self.subjects(observed):
+            if child.metadata.uid in progress.findings:
+                writes += record.store_finding(child, progress.findings[child.metadata.uid])
+        writes += self._lost_claims(progress, observed)
+        writes += probes.discard_all(
+            probes.own_probes(self.children, observed), observed, keystone_is_down=bool(progress.failure)
+        )
         return FinalWrites(tuple(writes))
 
-    def _lost_claims(self, reply: InspectionProgress, seen: Observed) -> list[Write]:
+    def _lost_claims(self, progress: InspectionProgress, observed: Observed) -> list[Write]:
         """Returns the writes that claim a name again, for each resource that has the declared name but no Lease."""
         if self.inspection.claims is None:
             return []
         # Restore claims only for children whose condition is True, because other children may not have the names in the
         # spec.
         as_declared = self._children_for_conditions(
-            {verdict.type for verdict in self.request.verdicts if verdict.status}, seen
+            {verdict.type for verdict in self.request.verdicts if verdict.status}, observed
         )
-        unchanged = {uid for uid, finding in reply.findings.items() if finding is None}
+        unchanged = {uid for uid, finding in progress.findings.items() if finding is None}
         confirmed = {child.kind for child in as_declared if child.metadata.uid in unchanged}
-        held = {lease.metadata.labels.get(CLAIMS) for lease in seen.of_kind(kinds.LEASE)}
+        held = {lease.metadata.labels.get(CLAIMS) for lease in observed.of_kind(kinds.LEASE)}
         return [
             claim
             for kind, claim in self.inspection.claims(self.request.inputs).items()
-            if kind in confirmed and kind.kind.lower() not in held and claim.name not in seen.claims
+            if kind in confirmed and kind.kind.lower() not in held and claim.name not in observed.claims
         ]
 
-    def verdicts(self, state: InspectionState, seen: Observed) -> tuple[Verdict, ...]:
+    def verdicts(self, state: InspectionState, observed: Observed) -> tuple[Verdict, ...]:
         """Returns the verdicts of the steps, changed to report the findings and the state of the inspection."""
-        return tuple(self._verdict(verdict, state, seen) for verdict in self.request.verdicts)
+        return tuple(self._verdict(verdict, state, observed) for verdict in self.request.verdicts)
 
-    def _verdict(self, verdict: Verdict, state: InspectionState, seen: Observed) -> Verdict:
+    def _verdict(self, verdict: Verdict, state: InspectionState, observed: Observed) -> Verdict:
         """Returns one verdict of the steps, turned False if one of its children has a finding."""
-        own = self._children_for_conditions({verdict.type}, seen)
+        own = self._children_for_conditions({verdict.type}, observed)
         # Keep a verdict that already reports drift, because the step has then checked Keystone itself.
         if not own or verdict.reason in findings.REASONS:
             return verdict
@@ -151,7 +153,7 @@ class DriftCheck:
         if not self._is_checked(verdict):
             return verdict.model_copy(update={"message": both})
 
-        due_at = self._due_at(state, seen)
+        due_at = self._due_at(state, observed)
         remarks = self._remarks(state, due_at)
         if not verdict.status:
             # Replace the reason only for a missing or disabled resource. Dependent orders use the reason to decide
@@ -184,29 +186,29 @@ class DriftCheck:
             )
         return remarks
 
-    def _due_at(self, state: InspectionState, seen: Observed) -> datetime | None:
+    def _due_at(self, state: InspectionState, observed: Observed) -> datetime | None:
         """Returns when the next inspection begins or the open one is checked again, or None if neither will happen."""
         if self._is_paused:
             return None
         if state.id:
-            return seen.now + _NEXT_LOOK
-        pause = self._inspection_interval(state, seen)
+            return observed.now + _NEXT_LOOK
+        pause = self._inspection_interval(state, observed)
         if pause is None:
             return None
-        return state.asked_at + pause if state.asked_at else seen.now
+        return state.asked_at + pause if state.asked_at else observed.now
 
-    def _inspection_interval(self, state: InspectionState, seen: Observed) -> timedelta | None:
+    def _inspection_interval(self, state: InspectionState, observed: Observed) -> timedelta | None:
         """Returns the time between the last inspection and the next, or None if no further one is planned."""
         if state.wanted:
             return LEAST_PAUSE
         if state.refused:
             # Do not retry automatically, because another failed authentication attempt could lock the admin out.
             return None
-        asked_at = state.asked_at or seen.now
+        asked_at = state.asked_at or observed.now
         pauses = []
         if state.failing_since is not None:
             pauses.append(max(LEAST_PAUSE, _backoff_after(asked_at - state.failing_since)))
-        for child in self.subjects(seen):
+        for child in self.subjects(observed):
             if record.is_inspection_requested(child) and not state.failure:
                 pauses.append(LEAST_PAUSE)
             finding = record.finding_of(child)
@@ -228,9 +230,9 @@ class DriftCheck:
         meta = child.metadata
         if child.kind not in KINDS or meta.name.endswith(lookup.PROBE) or child.deleting:
             return False
-        if not self.children.marks.sweeps(child.kind, meta):
+        if not self.children.marks.may_sweep(child.kind, meta):
             return False
-        if not (child.status.id or korc.up_to_date(child) or record.has_finding(child)):
+        if not (child.status.id or korc.is_up_to_date(child) or record.has_finding(child)):
             # There is nothing to inspect, because K-ORC has not created or found the resource yet.
             return False
         if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
@@ -251,15 +253,15 @@ class DriftCheck:
         return bool(order.paused) or order.restoring
 
 
-def finish_inspection(state: InspectionState, reply: InspectionProgress, now: datetime) -> InspectionState:
+def finish_inspection(state: InspectionState, progress: InspectionProgress, now: datetime) -> InspectionState:
     """Returns the state after an inspection that has ended or failed."""
     failing_since = None
-    if reply.failure:
+    if progress.failure:
         failing_since = state.failing_since or now
-    update = {"id": "", "failure": reply.failure, "failing_since": failing_since, "refused": reply.refused}
+    update = {"id": "", "failure": progress.failure, "failing_since": failing_since, "refused": progress.is_rejected}
     return state.model_copy(update=update)
 
 
-def _backoff_after(lasted: timedelta) -> timedelta:
+def _backoff_after(elapsed: timedelta) -> timedelta:
     """Returns the backoff for a problem that has lasted this long."""
-    return timedelta(seconds=poll_intervals.repeat_interval(lasted.total_seconds()))
+    return timedelta(seconds=poll_intervals.repeat_interval(elapsed.total_seconds()))

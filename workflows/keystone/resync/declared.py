@@ -18,7 +18,7 @@ KEYSTONE = Inspector(
     is_probe=probes.is_probe,
     has_finding=record.has_finding,
     spec_hint=describe_unstorable,
-    despite=KEEPS_PASSWORD,
+    inspected_reasons=KEEPS_PASSWORD,
 )
 
 
@@ -26,17 +26,17 @@ def keystone_inspection(
     condition: ConditionType,
     *,
     catalog: ConditionType | None = None,
-    serves: Callable[[Child, str], bool] = lambda _child, _prefix: True,
+    is_supported: Callable[[Child, str], bool] = lambda _child, _prefix: True,
     claims: Claims | None = None,
 ) -> Inspection:
     """Returns the `inspection` of a kind that reports manual changes in Keystone on `condition`.
 
-    catalog  the condition that reports services and endpoints instead of `condition`
-    serves   given a child and the order's prefix, returns False for a child that the kind never creates
+    catalog       the condition that reports services and endpoints instead of `condition`
+    is_supported  given a child and the order's prefix, returns False for a child that the kind never creates
     """
 
     def condition_of(child: Child, prefix: str) -> str:
-        if not serves(child, prefix):
+        if not is_supported(child, prefix):
             return ""
         if catalog is not None and child.kind in (KORC_SERVICE, KORC_ENDPOINT):
             return catalog.type

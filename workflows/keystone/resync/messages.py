@@ -32,21 +32,27 @@ _LOST_WITH = (
 
 
 def describe(
-    inputs: StepInput, findings: Sequence[tuple[Child, RecordedFinding]], subjects: Sequence[Child], region: str
+    inputs: StepInput,
+    findings: Sequence[tuple[Child, RecordedFinding]],
+    inspected_children: Sequence[Child],
+    region: str,
 ) -> str:
-    """Returns the message for the findings of one condition. `subjects` are all children that were inspected."""
+    """Returns the message for the findings of one condition.
+
+    `inspected_children` are all children that were inspected.
+    """
     order = inputs.ref
-    by_name = {child.metadata.name: child for child in subjects}
-    gone = {child.metadata.name for child, finding in findings if finding.missing}
-    gone_kinds = {by_name[name].kind for name in gone}
+    children_by_name = {child.metadata.name: child for child in inspected_children}
+    deleted_names = {child.metadata.name for child, finding in findings if finding.missing}
+    gone_kinds = {children_by_name[name].kind for name in deleted_names}
     project_is_gone = kinds.KORC_PROJECT in gone_kinds
     account_is_gone = project_is_gone or kinds.KORC_USER in gone_kinds
     sentences = []
     for child, finding in findings:
         if not finding.missing:
             sentences.append(_describe_changed(child, finding, region))
-        elif not _was_deleted_with_parent(child, gone, account_is_gone=account_is_gone):
-            sentences.append(_describe_missing(inputs, child, by_name, project_is_gone=project_is_gone))
+        elif not _was_deleted_with_parent(child, deleted_names, account_is_gone=account_is_gone):
+            sentences.append(_describe_missing(inputs, child, children_by_name, project_is_gone=project_is_gone))
     changed = {child.kind for child, finding in findings if finding.changed}
     if order.kind == kinds.KEYSTONE_PROJECT.kind and changed:
         sentences.append(projects.ACCEPT_RENAME if kinds.KORC_PROJECT in changed else projects.ACCEPT_DOMAIN_RENAME)
@@ -55,7 +61,7 @@ def describe(
     return " ".join(sentences)
 
 
-def _was_deleted_with_parent(child: Child, gone: set[str], *, account_is_gone: bool) -> bool:
+def _was_deleted_with_parent(child: Child, deleted_names: set[str], *, account_is_gone: bool) -> bool:
     """True if Keystone has deleted the resource together with its parent, such as an endpoint with its service.
 
     The same applies to the role assignments and credentials of a user or project. Only the parent is reported, because
@@ -67,13 +73,15 @@ def _was_deleted_with_parent(child: Child, gone: set[str], *, account_is_gone: b
         # Keystone does not delete a user when its default project is deleted.
         return False
     declared = korc.declared_resource(child)
-    return any(value in gone for field, value in declared.items() if field.endswith("Ref"))
+    return any(value in deleted_names for field, value in declared.items() if field.endswith("Ref"))
 
 
-def _describe_missing(inputs: StepInput, child: Child, by_name: Mapping[str, Child], *, project_is_gone: bool) -> str:
+def _describe_missing(
+    inputs: StepInput, child: Child, children_by_name: Mapping[str, Child], *, project_is_gone: bool
+) -> str:
     """Describes a resource that was deleted in Keystone, and how to get it back."""
     if child.kind == kinds.KORC_ROLE_ASSIGNMENT:
-        return _describe_unassigned(child, by_name)
+        return _describe_unassigned(child, children_by_name)
     deleted = f"{_describe_resource(child)} was deleted in Keystone."
     if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
         return (
@@ -99,10 +107,10 @@ def _describe_missing(inputs: StepInput, child: Child, by_name: Mapping[str, Chi
     return f"{deleted} {_ORDER_AGAIN}"
 
 
-def _describe_unassigned(child: Child, by_name: Mapping[str, Child]) -> str:
+def _describe_unassigned(child: Child, children_by_name: Mapping[str, Child]) -> str:
     ids = child.status.resource
     declared = child.spec["resource"]
-    role = by_name.get(declared["roleRef"])
+    role = children_by_name.get(declared["roleRef"])
     role_name = _resource_name(role) if role else ids.get("roleID")
     actor = "group" if "groupRef" in declared else "user"
     options = f"--{actor} {ids.get(f'{actor}ID')} --project {ids.get('projectID')}"
@@ -110,7 +118,7 @@ def _describe_unassigned(child: Child, by_name: Mapping[str, Child]) -> str:
         f"Role {role_name!r} was revoked from the {actor} in Keystone. To grant it again, ask an administrator to run"
         f" `openstack role add {options} {ids.get('roleID')}`."
     )
-    if declared.get("projectRef") in by_name:
+    if declared.get("projectRef") in children_by_name:
         return text
     # The user and the project belong to other orders and were not inspected, so add a hint that they may be gone.
     return f"{text} {_LOST_WITH}"

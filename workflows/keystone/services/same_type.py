@@ -29,11 +29,11 @@ def other_services(services: Iterable[Child], types: Collection[str], own_id: st
     return list(by_id.values())[:_MOST]
 
 
-def describe(others: Sequence[Child]) -> str:
+def describe(other_services: Sequence[Child]) -> str:
     """Lists the services for a message: `service 'zones' of type 'dns' (Service openstack/zones)`."""
     return ", ".join(
         f"service {_field(other, 'name')!r} of type {_field(other, 'type')!r} ({mention(reference_to(other))})"
-        for other in others
+        for other in other_services
     )
 
 

@@ -54,17 +54,17 @@ from workflows.reconcile.decision import WriteOperation, write
 from workflows.reconcile.observed import Body, ObjectKey, Observed, reference
 
 
-def confirm_revocation(revocation: Revocation, plane: ControlPlane, seen: Observed) -> ChildState:
+def confirm_revocation(revocation: Revocation, plane: ControlPlane, observed: Observed) -> ChildState:
     """Confirms a revocation after the child's deletion. READY means that the resource is gone.
 
     If the resource is still found, a temporary child adopts it and is deleted, which deletes the resource.
     """
     login = plane.managed_cred_ref
     message = PROBED[revocation.kind].message
-    wanted = _lookup_of(revocation, plane, seen)
-    probe = wanted.probes[-1]
+    lookup_spec = _lookup_of(revocation, plane, observed)
+    probe = lookup_spec.probes[-1]
     adopter = revocation.child(ADOPTER)
-    live_adopter = seen.of(adopter)
+    live_adopter = observed.get(adopter)
     if (
         live_adopter is not None
         and not live_adopter.deleting
@@ -73,10 +73,10 @@ def confirm_revocation(revocation: Revocation, plane: ControlPlane, seen: Observ
         # The ControlPlane's credential has changed, so update the adopting object first.
         return pending_lookup(message, live_adopter, *switch).state()
 
-    match look_up(wanted, seen):
-        case ResourceFound(live) if not korc.available(live):
+    match look_up(lookup_spec, observed):
+        case ResourceFound(live) if not korc.is_available(live):
             # The probe has no usable result, because several resources match or K-ORC has reported only the ID so far.
-            repeat = (write(WriteOperation.DELETE, probe),) if is_given_up(live, seen.now) else ()
+            repeat = (write(WriteOperation.DELETE, probe),) if is_given_up(live, observed.now) else ()
             return pending_lookup(message, live, *repeat).state()
         case ResourceFound() if live_adopter is None:
             # The child is gone, but its resource is still in Keystone. Adopt the resource with a temporary object,
@@ -98,17 +98,17 @@ def confirm_revocation(revocation: Revocation, plane: ControlPlane, seen: Observ
             return ChildState(phase=Phase.READY)
 
 
-def _lookup_of(revocation: Revocation, plane: ControlPlane, seen: Observed) -> Lookup:
+def _lookup_of(revocation: Revocation, plane: ControlPlane, observed: Observed) -> Lookup:
     """Returns the lookup for the revoked resource, which its last probe imports."""
     login = plane.managed_cred_ref
     filter_ = revocation.filter
     probes = []
-    if project := _project_import(revocation, login, seen):
+    if project := _project_import(revocation, login, observed):
         # Repeat the project's import together with the main probe, because a gateway's 404 looks like a deleted
         # project.
         probes.append(project)
         filter_["projectRef"] = project["metadata"]["name"]
-    for field, substitute in substitute_imports(revocation, login, seen).items():
+    for field, substitute in substitute_imports(revocation, login, observed).items():
         probes.append(substitute)
         filter_[field] = substitute["metadata"]["name"]
     probes.append(with_import_spec(revocation.child(BY_FILTER), login, {"filter": filter_}))
@@ -116,7 +116,7 @@ def _lookup_of(revocation: Revocation, plane: ControlPlane, seen: Observed) -> L
 
     def is_empty(probe: Child) -> bool:
         only_serves_search = probe.kind != revocation.kind
-        return only_serves_search or _found_nothing(probe, seen, knows_project=knows_project)
+        return only_serves_search or _found_nothing(probe, observed, knows_project=knows_project)
 
     return Lookup(
         probes=probes,
@@ -127,7 +127,7 @@ def _lookup_of(revocation: Revocation, plane: ControlPlane, seen: Observed) -> L
     )
 
 
-def _project_import(revocation: Revocation, login: Body, seen: Observed) -> dict[str, Any] | None:
+def _project_import(revocation: Revocation, login: Body, observed: Observed) -> dict[str, Any] | None:
     """Returns the import of a role's project, if the probe cannot use the project's own object. Otherwise None."""
     marks = revocation.marks
     namespace = revocation.probe.metadata.namespace
@@ -137,21 +137,21 @@ def _project_import(revocation: Revocation, login: Body, seen: Observed) -> dict
     body = temporary_child(KORC_PROJECT, revocation.name + PROJECT_SUBSTITUTE, namespace, marks)
     body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
     ordered = reference(KORC_PROJECT, namespace, name)
-    if not seen.has_read(ordered):
+    if not observed.has_read(ordered):
         # The revocation has just started, so the Project has not been read yet. The next attempt reads it.
         return None
-    project = seen.of(ordered)
+    project = observed.get(ordered)
     id_ = revocation.probe.metadata.annotations.get(ON_PROJECT) or imported_id(project)
     if project is not None and not project.deleting and not _will_not_resolve(project):
         # Compare the IDs, because a recreated order with the same name may have a different Keystone project.
         is_same = not id_ or project.status.id in ("", id_)
-        if is_same and seen.of(body) is None:
+        if is_same and observed.get(body) is None:
             return None
     id_ = id_ or (project.status.id if project else "")
     return with_import_spec(body, login, {"id": id_}) if id_ else None
 
 
-def substitute_imports(revocation: Revocation, login: Body, seen: Observed) -> dict[str, dict[str, Any]]:
+def substitute_imports(revocation: Revocation, login: Body, observed: Observed) -> dict[str, dict[str, Any]]:
     """Returns an import by id for the role or the group whose own import is gone, by the field of the filter."""
     meta = revocation.probe.metadata
     ids = {"roleRef": imported_id(revocation.probe), "groupRef": meta.annotations.get(OF_GROUP, "")}
@@ -162,16 +162,16 @@ def substitute_imports(revocation: Revocation, login: Body, seen: Observed) -> d
         if name is None or id_ == korc.NO_ID or not is_importable(id_):
             continue
         own = reference(kind, meta.namespace, name)
-        is_gone = seen.has_read(own) and seen.of(own) is None
+        is_gone = observed.has_read(own) and observed.get(own) is None
         body = temporary_child(kind, revocation.name + suffix, meta.namespace, revocation.marks)
         body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
         # Keep using an existing import by ID, because a recreated import by name could find a different resource.
-        if is_gone or seen.of(body) is not None:
+        if is_gone or observed.get(body) is not None:
             imports[field] = with_import_spec(body, login, {"id": id_})
     return imports
 
 
-def _found_nothing(probe: Child, seen: Observed, *, knows_project: bool) -> bool:
+def _found_nothing(probe: Child, observed: Observed, *, knows_project: bool) -> bool:
     """True if the probe shows that the access has ended.
 
     Either it has found nothing, or it cannot run because the role, user, group or project that it names is gone.
@@ -186,25 +186,25 @@ def _found_nothing(probe: Child, seen: Observed, *, knows_project: bool) -> bool
         # K-ORC is waiting for a role, user, group or project whose object no longer exists, so treat the access as
         # revoked.
         return True
-    joined = map(seen.of, referenced_objects(korc.import_filter(probe), probe.metadata.namespace))
-    return any(live is not None and cannot_resolve(live, seen) for live in joined)
+    joined = map(observed.get, referenced_objects(korc.import_filter(probe), probe.metadata.namespace))
+    return any(live is not None and cannot_resolve(live, observed) for live in joined)
 
 
-def cannot_resolve(child: Child, seen: Observed) -> bool:
+def cannot_resolve(child: Child, observed: Observed) -> bool:
     """True if K-ORC does not find the child's resource, or has given the child up."""
-    return _will_not_resolve(child) or _lacks_domain(child, seen)
+    return _will_not_resolve(child) or _lacks_domain(child, observed)
 
 
 def _will_not_resolve(child: Child) -> bool:
-    has_failed = korc.is_idle(child) and not korc.available(child)
+    has_failed = korc.is_idle(child) and not korc.is_available(child)
     return has_failed or korc.import_found_nothing(child)
 
 
-def _lacks_domain(child: Child, seen: Observed) -> bool:
+def _lacks_domain(child: Child, observed: Observed) -> bool:
     """True for the import of a group that cannot resolve, because its domain is missing."""
     if child.kind != KORC_KEYSTONE_GROUP or child.status.id or imported_id(child):
         return False
-    domain = seen.children.get(ObjectKey(KORC_DOMAIN, child.metadata.namespace, domain_of(child)))
+    domain = observed.children.get(ObjectKey(KORC_DOMAIN, child.metadata.namespace, domain_of(child)))
     return domain is None or _will_not_resolve(domain)
 
 

@@ -26,16 +26,16 @@ AWAIT_CONSUMERS = Stage("wait for the K-ORC objects that log in with the deliver
 
 
 def decide_consumers(
-    type_: str, secret: Body, marks: OwnershipMarks, deleted: datetime, seen: Observed
+    type_: str, secret: Body, marks: OwnershipMarks, deleted_at: datetime, observed: Observed
 ) -> RemovalDecision:
     """Deletes the delivered Secret, and delays the teardown for up to ten minutes while K-ORC still uses it.
 
-    type_    the condition to report on
-    deleted  when the order was deleted
+    type_       the condition to report on
+    deleted_at  when the order was deleted
     """
-    live = seen.of(secret)
-    until = deleted + PATIENCE
-    if live is None or not marks.own(live.metadata) or until <= seen.now:
+    live = observed.get(secret)
+    until = deleted_at + PATIENCE
+    if live is None or not marks.owns(live.metadata) or until <= observed.now:
         return RemovalDecision()
     finalizers = [name for name in live.metadata.finalizers if name.startswith(f"{KORC_GROUP}/")]
     if not finalizers:
@@ -49,4 +49,4 @@ def decide_consumers(
         type=type_, status=False, reason=SECRET_IN_USE, message=message, requeue_after=FROZEN_SECONDS, until=until
     )
     deletion = () if live.deleting else (write(WriteOperation.DELETE, secret),)
-    return RemovalDecision(writes=deletion, held=(verdict,))
+    return RemovalDecision(writes=deletion, blockers=(verdict,))

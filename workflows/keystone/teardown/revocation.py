@@ -102,35 +102,40 @@ def revocation_marker(kind: Kind) -> tuple[Kind, str]:
 
 
 def decide_revocation(
-    child: Child, proved: ChildState, marks: OwnershipMarks, plane: ControlPlane, seen: Observed
+    child: Child, proof_state: ChildState, marks: OwnershipMarks, plane: ControlPlane, observed: Observed
 ) -> ChildState:
     """Prepares the deletion of a role assignment or credential (stage 1 above). Returns READY once it may be deleted.
 
     By then a probe records how to find the resource, and Keystone has answered the login that will delete it.
 
-    proved  the state of the proof that Keystone answers the plane's admin
+    proof_state  the state of the proof that Keystone answers the plane's admin
     """
-    probe = _tracking_probe_manifest(child, marks, seen)
+    probe = _tracking_probe_manifest(child, marks, observed)
     id_ = probe["spec"]["import"]["id"]
     if child.kind == KORC_APPLICATION_CREDENTIAL and id_ != korc.NO_ID and korc.authenticates_as_user(child):
-        return _verify_user_credential(child, probe, proved, marks, plane, seen)
+        return _verify_user_credential(child, probe, proof_state, marks, plane, observed)
 
-    recorded = decide_spec(with_import_spec(probe, plane.managed_cred_ref, {"id": id_}), marks, seen)
+    recorded = decide_spec(with_import_spec(probe, plane.managed_cred_ref, {"id": id_}), marks, observed)
     message = PROBED[child.kind].message
     if not recorded.ready or recorded.child is None:
         return ChildState(phase=recorded.phase, message=f"{message}: {recorded.message}", writes=recorded.writes)
     # A recently resolved probe already shows that Keystone accepts the admin credential, so no separate check is
     # needed.
-    if is_fresh(recorded.child, seen.now):
+    if is_fresh(recorded.child, observed.now):
         return recorded
     if not (recorded.child.status.id or recorded.child.status.conditions):
         # K-ORC has not reconciled the probe yet, so keep waiting.
         return pending_lookup(message, recorded.child).state()
-    return proved
+    return proof_state
 
 
 def _verify_user_credential(
-    credential: Child, probe: Body, proved: ChildState, marks: OwnershipMarks, plane: ControlPlane, seen: Observed
+    credential: Child,
+    probe: Body,
+    proof_state: ChildState,
+    marks: OwnershipMarks,
+    plane: ControlPlane,
+    observed: Observed,
 ) -> ChildState:
     """Returns READY once Keystone has answered the user's own login, with which K-ORC will delete the credential.
 
@@ -139,7 +144,7 @@ def _verify_user_credential(
     # A user can read only its own project, so the probe that imports this project also tests whether Keystone responds.
     login = {**credential.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
     as_user = with_import_spec(probe, login, probe["spec"]["import"])
-    state = confirm_resource_exists(as_user, PROBED[credential.kind].message, marks, seen)
+    state = confirm_resource_exists(as_user, PROBED[credential.kind].message, marks, observed)
     live_probe = state.child
 
     if live_probe is not None and not state.ready and login_is_unusable(live_probe):
@@ -147,10 +152,10 @@ def _verify_user_credential(
     if live_probe is not None and korc.read_probe(live_probe) is korc.ImportResult.ABSENT:
         # The 404 means either a deleted project or a broken gateway. If the admin can reach Keystone, the project is
         # gone, so delete the credential as the admin.
-        if proved.ready:
+        if proof_state.ready:
             return replace(state, writes=switch_credentials_ref(credential, plane.managed_cred_ref))
-        state = replace(state, writes=(*state.writes, *proved.writes))
-    return _with_start_recorded(state, credential, seen.of(probe))
+        state = replace(state, writes=(*state.writes, *proof_state.writes))
+    return _with_start_recorded(state, credential, observed.get(probe))
 
 
 def _with_start_recorded(state: ChildState, credential: Child, probe: Child | None) -> ChildState:
@@ -159,7 +164,7 @@ def _with_start_recorded(state: ChildState, credential: Child, probe: Child | No
     That time is the start of the revocation, which the order reports if it takes long.
     """
     started_at = probe.metadata.creation_timestamp if probe else None
-    is_replaced = any(due.act is WriteOperation.DELETE for due in state.writes)
+    is_replaced = any(next_write.operation is WriteOperation.DELETE for next_write in state.writes)
     if not is_replaced or started_at is None or _SINCE in credential.metadata.annotations:
         return state
     recording = annotate(reference_to(credential), _SINCE, rfc3339(started_at))
@@ -181,17 +186,17 @@ def set_revocation_project(assignment: Child, project_id: str) -> tuple[Write, .
     return (annotate(reference_to(assignment), ON_PROJECT, project_id),)
 
 
-def projects_of_other_orders(marks: OwnershipMarks, seen: Observed) -> list[Body]:
+def projects_of_other_orders(marks: OwnershipMarks, observed: Observed) -> list[Body]:
     """Returns the Projects of other orders on which this order has a role. A revocation checks that they are usable."""
     projects: list[Body] = []
-    for assignment in seen.of_kind(KORC_ROLE_ASSIGNMENT):
+    for assignment in observed.of_kind(KORC_ROLE_ASSIGNMENT):
         name = korc.declared_resource(assignment).get("projectRef", marks.prefix)
         if not name.startswith(marks.prefix):
             projects.append(reference(KORC_PROJECT, assignment.metadata.namespace, name))
     return projects
 
 
-def _tracking_probe_manifest(child: Child, marks: OwnershipMarks, seen: Observed) -> dict[str, Any]:
+def _tracking_probe_manifest(child: Child, marks: OwnershipMarks, observed: Observed) -> dict[str, Any]:
     """Returns the manifest of the probe that records how to find the child's resource. The caller adds a login."""
     revocable = PROBED[child.kind]
     probe = temporary_child(revocable.probe_kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
@@ -202,7 +207,7 @@ def _tracking_probe_manifest(child: Child, marks: OwnershipMarks, seen: Observed
         filter_["name"] = adoption.name_of(child)
     probe["metadata"]["annotations"] = {REVOKES: json.dumps(filter_, sort_keys=True)}
     is_on_other_project = not filter_.get("projectRef", marks.prefix).startswith(marks.prefix)
-    live = seen.of(probe)
+    live = observed.get(probe)
     recorded = live.metadata.annotations if live else {}
     project_id = recorded.get(ON_PROJECT) or child.metadata.annotations.get(ON_PROJECT)
     project_id = project_id or child.status.resource.get("projectID")
@@ -254,14 +259,14 @@ class Revocation:
         return dict(json.loads(self.probe.metadata.annotations[REVOKES]))
 
     @property
-    def uses(self) -> set[str]:
+    def needed_children(self) -> set[str]:
         """Returns the names of the children that stay until the revocation is over."""
         helpers = {self.name + suffix for suffix in (PROBE, BY_FILTER, PROOF_AFTER, ADOPTER, PROJECT_SUBSTITUTE)}
         helpers |= {self.name + suffix for _, suffix in SUBSTITUTES.values()}
         return helpers | _import_names(self.filter)
 
     @property
-    def joined(self) -> list[Body]:
+    def referenced_children(self) -> list[Body]:
         """Returns the role, user, group and project that the filter refers to. They may be other orders' children."""
         return referenced_objects(self.filter, self.probe.metadata.namespace)
 
@@ -277,14 +282,14 @@ def referenced_objects(names: Body, namespace: str) -> list[Body]:
     return [reference(kind, namespace, names[field]) for field, kind in kinds.items() if field in names]
 
 
-def revocations(marks: OwnershipMarks, seen: Observed) -> list[Revocation]:
+def revocations(marks: OwnershipMarks, observed: Observed) -> list[Revocation]:
     """Returns the order's revocations that have begun and are not finished."""
     begun = []
     for kind, revocable in PROBED.items():
-        for probe in seen.of_kind(revocable.probe_kind):
+        for probe in observed.of_kind(revocable.probe_kind):
             if probe.deleting or REVOKES not in probe.metadata.annotations:
                 continue
-            if marks.sweeps(probe.kind, probe.metadata):
+            if marks.may_sweep(probe.kind, probe.metadata):
                 begun.append(Revocation(kind, probe, marks))
     return begun
 

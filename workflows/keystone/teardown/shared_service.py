@@ -44,7 +44,7 @@ def probes_of(service: Child) -> set[str]:
 
 
 def decide_service_deletion(
-    service: Child, marks: OwnershipMarks, plane: ControlPlane | None, seen: Observed
+    service: Child, marks: OwnershipMarks, plane: ControlPlane | None, observed: Observed
 ) -> ChildState:
     """Returns READY if the Service may be deleted, because Keystone has shown that it has no endpoint left.
 
@@ -56,18 +56,18 @@ def decide_service_deletion(
     login = plane.managed_cred_ref
     probe = lookup.temporary_child(KORC_ENDPOINT, name + lookup.BY_FILTER, plane.namespace, marks)
     probe = lookup.with_import_spec(probe, login, {"filter": {"serviceRef": name}})
-    live = seen.of(probe)
-    for child in seen.children.values():
+    live = observed.get(probe)
+    for child in observed.children.values():
         if (child.spec.get("resource") or {}).get("serviceRef") == name:
             # If a probe already exists, this Endpoint was restored from a backup. Delete the probe, because it could
             # mistake the endpoint for someone else's.
             outdated = (write(WriteOperation.DELETE, probe),) if live is not None and not live.deleting else ()
             return LookupPending(f"Endpoint {child.metadata.name} must be deleted first", outdated).state()
-    if not korc.available(service) and korc.is_idle(service):
+    if not korc.is_available(service) and korc.is_idle(service):
         return _detach_service(service, "K-ORC cannot search for its endpoints")
 
     proof = lookup.proof_for(name + lookup.PROOF_AFTER, KORC_SERVICE, marks, plane, login)
-    match look_up(Lookup(probes=[probe], proof=proof, marks=marks, message=_MESSAGE), seen):
+    match look_up(Lookup(probes=[probe], proof=proof, marks=marks, message=_MESSAGE), observed):
         case LookupPending() as asking:
             return asking.state()
         case ResourceFound():

@@ -39,7 +39,7 @@ _RETURNED = "c5c3.io/returned-to-login"
 
 
 def choose_deletion_credential(
-    credential: Child, marks: OwnershipMarks, plane: ControlPlane, seen: Observed
+    credential: Child, marks: OwnershipMarks, plane: ControlPlane, observed: Observed
 ) -> tuple[Write, ...]:
     """Gives a credential that is being deleted the login that can finish the deletion."""
     users_login = {"secretName": marks.prefix + LOGIN, "cloudName": plane.cloud_name}
@@ -47,7 +47,7 @@ def choose_deletion_credential(
         login = users_login if _user_can_delete(credential) else plane.managed_cred_ref
         return switch_credentials_ref(credential, login)
 
-    version = _version_of_users_login(credential, marks, seen)
+    version = _version_of_users_login(credential, marks, observed)
     is_untried = version is not None and credential.metadata.annotations.get(_RETURNED) != version
     if was_admin_denied(credential) and is_untried:
         # Try each version of the user's password only once, because failed authentication attempts can lock the user
@@ -65,9 +65,9 @@ def _user_can_delete(credential: Child) -> bool:
     return bool(credential.status.id) or _RETURNED in credential.metadata.annotations
 
 
-def _version_of_users_login(credential: Child, marks: OwnershipMarks, seen: Observed) -> str | None:
+def _version_of_users_login(credential: Child, marks: OwnershipMarks, observed: Observed) -> str | None:
     """Returns the resourceVersion of the Secret with the user's login, or None if that Secret has no login now."""
-    secret = seen.children.get(ObjectKey(SECRET, credential.metadata.namespace, marks.prefix + LOGIN))
+    secret = observed.children.get(ObjectKey(SECRET, credential.metadata.namespace, marks.prefix + LOGIN))
     if secret is None or secret.deleting or korc.CLOUDS_YAML not in secret.data:
         return None
     return secret.metadata.resource_version

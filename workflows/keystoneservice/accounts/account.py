@@ -21,7 +21,7 @@ from workflows.keystone.provision import adoption, probing, provisioning
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice import identity, manifests, reasons, unsupported
 from workflows.keystoneservice.accounts import rotation
-from workflows.keystoneservice.accounts.password import WantedPassword, wanted_password
+from workflows.keystoneservice.accounts.password import DesiredPassword, desired_password
 from workflows.keystoneservice.accounts.roles import decide_roles
 from workflows.keystoneservice.blocks import ACCOUNT_CONDITION
 from workflows.keystoneservice.delivering import delivery
@@ -38,8 +38,8 @@ from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, not_ready
 _REASONS = reasons_by_phase(
     error=reasons.ACCOUNT_ERROR,
     collision=reasons.ACCOUNT_COLLISION,
-    failed=reasons.ACCOUNT_FAILED,
-    waiting=reasons.WAITING_FOR_ACCOUNT,
+    failed_reason=reasons.ACCOUNT_FAILED,
+    waiting_reason=reasons.WAITING_FOR_ACCOUNT,
 )
 _DELAYED = (
     " (A new password is due, but cannot be delivered until this is resolved. The old password stays valid until then.)"
@@ -68,97 +68,99 @@ def decide_account(
     order: ServiceOrder,
     account: Account | None,
     status: AccountStatus,
-    seen: Observed,
-    sweep: RemovalDecision,
-    former: str = "",
+    observed: Observed,
+    removal: RemovalDecision,
+    former_children: str = "",
     *,
-    unwritable: str = "",
+    dry_run_error: str = "",
 ) -> Decision:
     """Returns the account's condition, its new status and the next writes.
 
-    status      the order's current `status.account`
-    sweep       the removal of the children that the spec does not declare
-    former      names the children of an earlier spec that have to be removed first, if there are any
-    unwritable  why a dry run could not write the next password to a Secret, or empty
+    status           the order's current `status.account`
+    removal          the removal of the children that the spec does not declare
+    former_children  names the children of an earlier spec that have to be removed first, if there are any
+    dry_run_error    why a dry run could not write the next password to a Secret, or empty
     """
     if account is None:
-        remark = unmanaged_children.describe(_unknown_children(order, seen))
-        return unmanaged_children.with_remarks(ACCOUNT_CONDITION.when_undeclared(sweep), remark)
-    if former:
+        remark = unmanaged_children.describe(_unknown_children(order, observed))
+        return unmanaged_children.with_remarks(ACCOUNT_CONDITION.when_undeclared(removal), remark)
+    if former_children:
         without_ids = AccountStatus(secret_name=delivery.consumer_name(order.ref))
-        return ACCOUNT_CONDITION.while_replacing(sweep, former, without_ids.serialized())
+        return ACCOUNT_CONDITION.while_replacing(removal, former_children, without_ids.serialized())
 
-    order = _with_domain_in_use(order, account, seen)
-    domain = _decide_domain(order, account, seen)
+    order = _with_domain_in_use(order, account, observed)
+    domain = _decide_domain(order, account, observed)
     if domain.phase is Phase.REFUSED:
         # The order does not own this Domain object. Stop, because the project and the user would be created in whatever
         # domain it imports.
         verdict = not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message)
-        return Decision(verdict=verdict, writes=sweep.writes)
+        return Decision(verdict=verdict, writes=removal.writes)
 
-    password = wanted_password(order, account, status, seen, sweeping=bool(sweep.left), unwritable=unwritable)
-    states = _decide_children(order, account, password, domain, seen)
+    password = desired_password(
+        order, account, status, observed, is_sweeping=bool(removal.remaining), dry_run_error=dry_run_error
+    )
+    states = _decide_children(order, account, password, domain, observed)
     decision = (
-        _report_first_blocker(order, states, password, seen.now)
-        or ACCOUNT_CONDITION.while_sweeping(sweep)
+        _report_first_blocker(order, states, password, observed.now)
+        or ACCOUNT_CONDITION.while_sweeping(removal)
         or password.preflight
         or _report_provisioned(order, account, password.obstacle)
     )
-    generation = _generation_to_report(order, password, states.user, seen)
+    generation = _generation_to_report(order, password, states.user, observed)
     return replace(
         decision,
-        writes=_collect_writes(order, states, password, sweep, seen),
-        fields={"account": _account_status(order, account, generation, status, seen)},
+        writes=_collect_writes(order, states, password, removal, observed),
+        fields={"account": _account_status(order, account, generation, status, observed)},
     )
 
 
-def _with_domain_in_use(order: ServiceOrder, account: Account, seen: Observed) -> ServiceOrder:
+def _with_domain_in_use(order: ServiceOrder, account: Account, observed: Observed) -> ServiceOrder:
     """Returns `order`, changed so that its manifests keep the K-ORC Domain that the existing User or Project refers to.
 
     K-ORC never changes a reference, but the manifests would name another Domain if the plane's admin domain is renamed.
     """
-    in_use = identity.domain_in_use(order, seen)
+    in_use = identity.domain_in_use(order, observed)
     if in_use in ("", manifests.domain_handle(order, account)):
         return order
     return replace(order, domain_in_use=in_use)
 
 
 def _decide_children(
-    order: ServiceOrder, account: Account, password: WantedPassword, domain: ChildState, seen: Observed
+    order: ServiceOrder, account: Account, password: DesiredPassword, domain: ChildState, observed: Observed
 ) -> _AccountChildStates:
     """Decides on each child, and holds back the writes that have to wait for another child."""
     project_manifest = manifests.project(order, account)
     project = _delay_creation_until_ready(
-        domain, _decide_project(order, account, project_manifest, seen), project_manifest, seen
+        domain, _decide_project(order, account, project_manifest, observed), project_manifest, observed
     )
     project_is_ours = project.phase not in _MAYBE_FOREIGN
 
-    user = _decide_user(order, account, password, seen)
+    user = _decide_user(order, account, password, observed)
     if _is_claiming(user) and not _may_use_name(project):
         # Claim the project name before the user name. Otherwise, two orders that want both names could each get one.
         user = replace(user, writes=())
 
-    live_user = order.children.own(KORC_USER, "user", seen)
-    applied = passwords.decide_applied(order.ref, order.children, password.generation, live_user, seen.now)
+    live_user = order.children.find_owned(KORC_USER, "user", observed)
+    applied = passwords.decide_applied(order.ref, order.children, password.generation, live_user, observed.now)
     secret = _READY
     if project_is_ours and passwords.needs_secret(user, live_user, applied):
-        secret = passwords.decide_secret(order.children, password.generation, live_user, seen, adopt=account.adopt)
+        secret = passwords.decide_secret(order.children, password.generation, live_user, observed, adopt=account.adopt)
 
     if has_apply_write(user) and not (project_is_ours and secret.ready):
         # Do not write the User yet, because it refers to both the Project and the password Secret.
         user = replace(user, writes=())
-    user = _delay_creation_until_ready(project, user, manifests.user_reference(order), seen)
+    user = _delay_creation_until_ready(project, user, manifests.user_reference(order), observed)
 
     roles = []
     # Assign roles only after the collision checks have passed, so that no role is granted for someone else's user or
     # project.
     if _may_use_name(project) and _may_use_name(user):
-        roles = decide_roles(order, account, seen)
+        roles = decide_roles(order, account, observed)
     return _AccountChildStates(domain, project, user, secret, applied, roles)
 
 
 def _is_claiming(state: ChildState) -> bool:
-    return any(write.act is WriteOperation.CLAIM for write in state.writes)
+    return any(write.operation is WriteOperation.CLAIM for write in state.writes)
 
 
 def _may_use_name(state: ChildState) -> bool:
@@ -167,43 +169,43 @@ def _may_use_name(state: ChildState) -> bool:
 
 
 def _delay_creation_until_ready(
-    dependency: ChildState, state: ChildState, manifest: Body, seen: Observed
+    dependency: ChildState, state: ChildState, manifest: Body, observed: Observed
 ) -> ChildState:
     """Delays the creation of a child until the child that it refers to is Available.
 
     K-ORC would wait by itself, but could then create the resource just as a removal detaches the child as never
     created.
     """
-    if dependency.ready or seen.of(manifest) is not None or not has_apply_write(state):
+    if dependency.ready or observed.get(manifest) is not None or not has_apply_write(state):
         return state
     message = f"{mention(manifest)} cannot be created yet: {dependency.message}"
     return replace(state, writes=(), message=message, child=dependency.child)
 
 
-def _decide_domain(order: ServiceOrder, account: Account, seen: Observed) -> ChildState:
+def _decide_domain(order: ServiceOrder, account: Account, observed: Observed) -> ChildState:
     own_import = manifests.domain(order, account)
-    return decide_import(own_import, order.marks, seen) if own_import else _READY
+    return decide_import(own_import, order.marks, observed) if own_import else _READY
 
 
-def _decide_project(order: ServiceOrder, account: Account, manifest: Body, seen: Observed) -> ChildState:
+def _decide_project(order: ServiceOrder, account: Account, manifest: Body, observed: Observed) -> ChildState:
     if not account.project.create:
-        return decide_import(manifest, order.marks, seen)
-    probed = probing.ManagedResource(
+        return decide_import(manifest, order.marks, observed)
+    resource = probing.ManagedResource(
         child=manifest,
         probe=manifests.project_probe(order, account),
         claim=manifests.project_claim(order, account),
         marks=order.marks,
         wording=probing.MessageParts(
-            named=f"project {account.project.name!r}",
-            where=f"domain {account.effective_domain(order.plane)!r}",
+            title=f"project {account.project.name!r}",
+            scope=f"domain {account.effective_domain(order.plane)!r}",
             remedy=(
                 "Existing projects are never adopted. To use this project, create a new order with project.create set"
                 " to false."
             ),
-            recreate=recreate.account_instructions(order.spec, project_is_gone=True) if order.spec else "",
+            remedy_if_deleted=recreate.account_instructions(order.spec, project_is_gone=True) if order.spec else "",
         ),
     )
-    return provisioning.decide_managed_resource(order.ref, probed, seen)
+    return provisioning.decide_managed_resource(order.ref, resource, observed)
 
 
 def _collision_remedy(user_name: str) -> str:
@@ -220,64 +222,70 @@ def _collision_remedy(user_name: str) -> str:
     )
 
 
-def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword, seen: Observed) -> ChildState:
+def _decide_user(order: ServiceOrder, account: Account, password: DesiredPassword, observed: Observed) -> ChildState:
     name = account.effective_user(order.ref.name)
     domain = account.effective_domain(order.plane)
 
     def is_same_user(other_name: str, other_resource: Body) -> bool:
         if keystone_name_key(other_name) != keystone_name_key(name):
             return False
-        other_domain = _domain_name(order, str(other_resource.get("domainRef")), seen)
+        other_domain = _domain_name(order, str(other_resource.get("domainRef")), observed)
         return keystone_name_key(other_domain) == keystone_name_key(domain)
 
-    probed = probing.ManagedResource(
+    resource = probing.ManagedResource(
         child=manifests.user(order, account, password.generation, password.annotation),
         probe=manifests.user_probe(order, account),
         claim=manifests.user_claim(order, account),
         marks=order.marks,
         wording=probing.MessageParts(
-            named=f"user {name!r}",
-            where=f"domain {domain!r}",
+            title=f"user {name!r}",
+            scope=f"domain {domain!r}",
             remedy=_collision_remedy(name),
-            recreate=recreate.account_instructions(order.spec, project_is_gone=False) if order.spec else "",
+            remedy_if_deleted=recreate.account_instructions(order.spec, project_is_gone=False) if order.spec else "",
         ),
         adopt=account.adopt,
-        same=is_same_user,
+        is_same_resource=is_same_user,
         any_generation=True,
         # Fail on a conflict, so that the write cannot overwrite a rotation request that arrived after the read.
-        exact=True,
+        if_unchanged=True,
     )
-    return provisioning.decide_managed_resource(order.ref, probed, seen)
+    return provisioning.decide_managed_resource(order.ref, resource, observed)
 
 
-def _domain_name(order: ServiceOrder, handle: str, seen: Observed) -> str:
+def _domain_name(order: ServiceOrder, handle: str, observed: Observed) -> str:
     """Returns the name in Keystone of the K-ORC Domain `handle`. Empty if that object was not read."""
     if handle == order.plane.domain_handle:
         return order.plane.admin_domain
-    domain = seen.children.get(ObjectKey(KORC_DOMAIN, order.plane.namespace, handle))
+    domain = observed.children.get(ObjectKey(KORC_DOMAIN, order.plane.namespace, handle))
     if domain is None:
         return ""
     return str(identity.resource_of(domain.spec).get("name") or "")
 
 
 def _collect_writes(
-    order: ServiceOrder, states: _AccountChildStates, password: WantedPassword, sweep: RemovalDecision, seen: Observed
+    order: ServiceOrder,
+    states: _AccountChildStates,
+    password: DesiredPassword,
+    removal: RemovalDecision,
+    observed: Observed,
 ) -> tuple[Write, ...]:
     children = order.children
     writes: tuple[Write, ...] = ()
     if not states.applied.ready:
         # The password is changing. Stop K-ORC from using the old one, because failed attempts could lock the user out.
-        writes += login.withdraw_user_password(children, seen)
+        writes += login.withdraw_user_password(children, observed)
     writes += writes_of([states.domain, states.secret, states.project, states.user, *states.roles])
-    writes += sweep.writes
+    writes += removal.writes
     if password.preflight:
         writes += password.preflight.writes
     delivered = delivery.consumer_secret_reference(order.ref)
-    return writes + passwords.tidy_secrets(children, password.generation, states.user, states.applied, delivered, seen)
+    return writes + passwords.tidy_secrets(
+        children, password.generation, states.user, states.applied, delivered, observed
+    )
 
 
 def _report_first_blocker(
-    order: ServiceOrder, states: _AccountChildStates, password: WantedPassword, now: datetime
+    order: ServiceOrder, states: _AccountChildStates, password: DesiredPassword, now: datetime
 ) -> Decision | None:
     """Returns the False condition for the first child that is not ready. None if all are."""
     chain = _with_domain_fault([states.project, states.user, states.secret, states.applied], states.domain, now)
@@ -290,7 +298,7 @@ def _report_first_blocker(
         return None
     if blocker.phase is Phase.PROBING:
         waited_on = [blocker]
-    remark = _DELAYED if password.delayed else ""
+    remark = _DELAYED if password.is_delayed else ""
     return blocked_decision(reasons.ACCOUNT_READY, order.plane, blocker, _REASONS, waited_on, remark)
 
 
@@ -330,42 +338,42 @@ def _report_provisioned(order: ServiceOrder, account: Account, obstacle: str) ->
     return Decision(verdict=verdict)
 
 
-def _unknown_children(order: ServiceOrder, seen: Observed) -> tuple[str, ...]:
-    return unmanaged_children.mentions(unsupported.unsupported_children(order.marks, seen))
+def _unknown_children(order: ServiceOrder, observed: Observed) -> tuple[str, ...]:
+    return unmanaged_children.mentions(unsupported.unsupported_children(order.marks, observed))
 
 
-def _generation_to_report(order: ServiceOrder, password: WantedPassword, user: ChildState, seen: Observed) -> int:
+def _generation_to_report(order: ServiceOrder, password: DesiredPassword, user: ChildState, observed: Observed) -> int:
     """Returns the value for `status.account.passwordGeneration`."""
     if password.cause is RotationCause.SCHEDULED and not has_apply_write(user):
         # Report the current generation until the User is updated. Reporting the next one early would make the scheduled
         # rotation look finished.
-        live_user = order.children.own(KORC_USER, "user", seen)
+        live_user = order.children.find_owned(KORC_USER, "user", observed)
         assert live_user is not None
         return passwords.generation_of(live_user)
     return password.generation
 
 
 def _account_status(
-    order: ServiceOrder, account: Account, generation: int, old: AccountStatus, seen: Observed
+    order: ServiceOrder, account: Account, generation: int, old_status: AccountStatus, observed: Observed
 ) -> dict[str, Any]:
-    """Builds the next `status.account` from the children and the `old` one."""
-    user = order.children.own(KORC_USER, "user", seen)
-    project = order.children.own(KORC_PROJECT, "project", seen)
+    """Builds the next `status.account` from the children and the `old_status` one."""
+    user = order.children.find_owned(KORC_USER, "user", observed)
+    project = order.children.find_owned(KORC_PROJECT, "project", observed)
     # Clear `scheduledFrom` after a rotation, because the schedule then counts from `lastPasswordRotation`.
     scheduled_from = None
-    if user is not None and generation == old.password_generation:
-        scheduled_from = rotation.scheduled_from(order, account, old, seen.now)
+    if user is not None and generation == old_status.password_generation:
+        scheduled_from = rotation.scheduled_from(order, account, old_status, observed.now)
     status = AccountStatus(
         secret_name=delivery.consumer_name(order.ref),
-        user_id=adoption.reported_id(user, manifests.user(order, account, 1, None), seen.ids),
-        project_id=adoption.reported_id(project, manifests.project(order, account), seen.ids),
+        user_id=adoption.reported_id(user, manifests.user(order, account, 1, None), observed.ids),
+        project_id=adoption.reported_id(project, manifests.project(order, account), observed.ids),
         password_generation=generation if user else None,
         password_expires_at=_password_expiry(user),
-        last_password_rotation=_last_rotation(order, generation, old, seen),
+        last_password_rotation=_last_rotation(order, generation, old_status, observed),
         scheduled_from=scheduled_from,
-        application_credential=_credential_status(order, old, seen),
+        application_credential=_credential_status(order, old_status, observed),
         # The delivery step reads this field to list these objects in the condition's message.
-        unknown_children=_unknown_children(order, seen) or None,
+        unknown_children=_unknown_children(order, observed) or None,
     )
     if user is not None:
         status = status.model_copy(update={"next_password_rotation": rotation.next_rotation(account, status, user)})
@@ -377,22 +385,22 @@ def _password_expiry(user: Child | None) -> str | None:
     return rfc3339(expiry) if expiry else None
 
 
-def _last_rotation(order: ServiceOrder, generation: int, old: AccountStatus, seen: Observed) -> str | None:
-    if generation <= 1 or generation == old.password_generation:
-        return old.last_password_rotation
+def _last_rotation(order: ServiceOrder, generation: int, old_status: AccountStatus, observed: Observed) -> str | None:
+    if generation <= 1 or generation == old_status.password_generation:
+        return old_status.last_password_rotation
     # Use the Secret's creation time, so that every retry of this step reports the same rotation time.
-    secret = seen.of(delivery.password_secret(order, generation))
+    secret = observed.get(delivery.password_secret(order, generation))
     created_at = secret.metadata.creation_timestamp if secret else None
-    return rfc3339(created_at or seen.now)
+    return rfc3339(created_at or observed.now)
 
 
-def _credential_status(order: ServiceOrder, old: AccountStatus, seen: Observed) -> CredentialStatus | None:
+def _credential_status(order: ServiceOrder, old_status: AccountStatus, observed: Observed) -> CredentialStatus | None:
     """Returns the value for `status.account.applicationCredential`: the old one, an empty one, or None.
 
     The step that removes leftover credentials runs only while this field exists. So an empty value replaces a lost one.
     """
-    if old.application_credential:
-        return old.application_credential
+    if old_status.application_credential:
+        return old_status.application_credential
     # If the status was lost, K-ORC's authentication Secret shows that application credentials may remain, because it is
     # deleted only after the last one.
-    return CredentialStatus() if order.children.own(SECRET, LOGIN, seen) else None
+    return CredentialStatus() if order.children.find_owned(SECRET, LOGIN, observed) else None

@@ -32,12 +32,12 @@ _NOT_FETCHED = " (External Secrets has not synced yet)"
 
 
 @dataclass(frozen=True, kw_only=True)
-class WantedPassword:
+class DesiredPassword:
     """The password that the User is to refer to.
 
     annotation  the value for the User's annotation `passwords.GENERATION`
     cause       why a new password is needed, whether or not it can be made now
-    delayed     a new password is needed, but has to wait, so `generation` is still the current one
+    is_delayed  a new password is needed, but has to wait, so `generation` is still the current one
     preflight   the condition and the writes while it waits for the preflight
     obstacle    the message while a rotation waits for a Secret that cannot be written. The account stays Ready
     """
@@ -45,61 +45,61 @@ class WantedPassword:
     generation: int
     annotation: str
     cause: RotationCause = RotationCause.NONE
-    delayed: bool = False
+    is_delayed: bool = False
     preflight: Decision | None = None
     obstacle: str = ""
 
 
-def wanted_password(
+def desired_password(
     order: ServiceOrder,
     account: Account,
     status: AccountStatus,
-    seen: Observed,
+    observed: Observed,
     *,
-    sweeping: bool,
-    unwritable: str = "",
-) -> WantedPassword:
+    is_sweeping: bool,
+    dry_run_error: str = "",
+) -> DesiredPassword:
     """Returns the User's current generation, or the next one if it is needed and could be delivered.
 
-    sweeping    undeclared children are still being removed
-    unwritable  why a dry run could not write the next password to a Secret, or empty
+    is_sweeping    undeclared children are still being removed
+    dry_run_error  why a dry run could not write the next password to a Secret, or empty
     """
-    user = order.children.own(KORC_USER, "user", seen)
+    user = order.children.find_owned(KORC_USER, "user", observed)
     if user is None:
         # A new account starts with password generation 1.
-        return WantedPassword(generation=1, annotation="1")
+        return DesiredPassword(generation=1, annotation="1")
 
     generation = passwords.generation_of(user)
     cause = rotation_cause(
         order.children,
         user,
         delivery.consumer_secret_reference(order.ref),
-        seen,
+        observed,
         requested=is_rotation_requested(user),
-        scheduled=rotation.is_due(order, account, status, user, seen.now),
+        scheduled=rotation.is_due(order, account, status, user, observed.now),
     )
     # An empty annotation is a request for a rotation, so keep it empty until the rotation actually starts.
     annotation = user.metadata.annotations.get(passwords.GENERATION, str(generation))
-    current = WantedPassword(generation=generation, annotation=annotation, cause=cause)
+    current = DesiredPassword(generation=generation, annotation=annotation, cause=cause)
     if cause is RotationCause.NONE:
         return current
 
     # A new password invalidates the old one immediately, so delay the rotation while anything would block its delivery.
-    delayed = replace(current, delayed=True)
-    if sweeping or worst_unready_state(decide_roles(order, account, seen)):
+    delayed = replace(current, is_delayed=True)
+    if is_sweeping or worst_unready_state(decide_roles(order, account, observed)):
         # AccountReady is False in these cases, so the workflow would skip the delivery of a new password.
         return delayed
-    successor = WantedPassword(generation=generation + 1, annotation=str(generation + 1), cause=cause)
-    secret = seen.of(delivery.password_secret(order, generation))
-    if secret is None or cause is RotationCause.UNUSABLE or passwords.has_expired(user, seen.now):
+    successor = DesiredPassword(generation=generation + 1, annotation=str(generation + 1), cause=cause)
+    secret = observed.get(delivery.password_secret(order, generation))
+    if secret is None or cause is RotationCause.UNUSABLE or passwords.has_expired(user, observed.now):
         # The current password is lost, untrusted or expired, so waiting would protect nothing.
         return successor
-    if delay := delay_until_writable(unwritable):
+    if delay := delay_until_writable(dry_run_error):
         if is_revoked(user):
             # `rotate --now` does not wait. Skip the preflight too, because it needs a writable Secret.
             return successor
         return replace(delayed, obstacle=f"The {delay.describe(scheduled=cause is RotationCause.SCHEDULED)}.")
-    if unfinished := _decide_preflight(order, user, secret, seen):
+    if unfinished := _decide_preflight(order, user, secret, observed):
         # Delay the rotation until the test sync succeeds, because OpenBao or External Secrets may be down.
         return replace(delayed, preflight=unfinished)
     return successor
@@ -120,39 +120,39 @@ def preflight_objects(order: ServiceOrder, generation: int) -> tuple[Body, ...]:
     )
 
 
-def fetch_has_failed(order: ServiceOrder, seen: Observed) -> bool:
+def fetch_has_failed(order: ServiceOrder, observed: Observed) -> bool:
     """True if the ExternalSecret was read and is not Ready."""
-    external = seen.of(delivery.external_reference(order.ref))
-    return external is not None and not is_condition_true(external.status.conditions, "Ready")
+    external_secret = observed.get(delivery.external_reference(order.ref))
+    return external_secret is not None and not is_condition_true(external_secret.status.conditions, "Ready")
 
 
-def _decide_preflight(order: ServiceOrder, user: Child, current: Child, seen: Observed) -> Decision | None:
+def _decide_preflight(order: ServiceOrder, user: Child, current: Child, observed: Observed) -> Decision | None:
     """Makes External Secrets fetch the `current` password once more, and returns the False condition until it has.
 
     It returns None once that fetch has succeeded, or if clients have no working password to lose.
     """
     fetch = delivery.external_reference(order.ref)
-    if not seen.has_read(fetch):
+    if not observed.has_read(fetch):
         # The rotation request arrived during this step, so the ExternalSecret was not read. The next reconciliation
         # reads it.
         return _wait_for_sync(fetch, "")
-    external = seen.of(fetch)
-    if external is None or not order.marks.own(external.metadata):
+    external_secret = observed.get(fetch)
+    if external_secret is None or not order.marks.owns(external_secret.metadata):
         # Skip the preflight, because the order has no ExternalSecret to test.
         return None
-    delivered = seen.of(delivery.consumer_secret_reference(order.ref))
+    delivered = observed.get(delivery.consumer_secret_reference(order.ref))
     if delivered is None or delivered.data.get("password") != current.data.get("password"):
         # Skip the preflight: clients do not have the current password, so a rotation cannot break them.
         return None
 
-    check = preflight(fetch, external, passwords.password_identifier(user), seen.now)
+    check = preflight(fetch, external_secret, passwords.password_identifier(user), observed.now)
     if check.age is None:
         # No test sync has been requested for this password yet, so request one.
         return _wait_for_sync(fetch, _NOT_FETCHED, check.request)
-    if fetch_has_failed(order, seen):
+    if fetch_has_failed(order, observed):
         if check.age < _RETRY_SECONDS:
-            return _wait_for_sync(fetch, ready_detail(external))
-        return _wait_for_sync(fetch, ready_detail(external), *_push_again(order, seen), check.request)
+            return _wait_for_sync(fetch, ready_detail(external_secret))
+        return _wait_for_sync(fetch, ready_detail(external_secret), *_push_again(order, observed), check.request)
     if check.pending:
         return _wait_for_sync(fetch, _NOT_FETCHED, linger=True)
     if not check.passed:
@@ -161,19 +161,19 @@ def _decide_preflight(order: ServiceOrder, user: Child, current: Child, seen: Ob
     return None
 
 
-def _push_again(order: ServiceOrder, seen: Observed) -> tuple[Write, ...]:
+def _push_again(order: ServiceOrder, observed: Observed) -> tuple[Write, ...]:
     """Makes External Secrets repeat the push, because a fetch also fails if OpenBao has lost its copy."""
     push = delivery.push_reference(order.ref)
-    pushed = seen.of(push)
-    if pushed is None or not order.marks.own(pushed.metadata):
+    push_secret = observed.get(push)
+    if push_secret is None or not order.marks.owns(push_secret.metadata):
         return ()
-    return (annotate(push, delivery.PUSH_AGAIN, str(int(seen.now.timestamp()))),)
+    return (annotate(push, delivery.PUSH_AGAIN, str(int(observed.now.timestamp()))),)
 
 
-def _wait_for_sync(fetch: Body, detail: str, *writes: Write, linger: bool = False) -> Decision:
+def _wait_for_sync(external_secret: Body, detail: str, *writes: Write, linger: bool = False) -> Decision:
     message = (
-        f"The rotation waits until {mention(fetch)} has synced from OpenBao again{detail}. The old password stays"
-        " valid until then."
+        f"The rotation waits until {mention(external_secret)} has synced from OpenBao again{detail}. The old password"
+        " stays valid until then."
     )
     verdict = not_ready(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message)
     return Decision(verdict=verdict, writes=writes, linger=linger)

@@ -84,7 +84,7 @@ def credential_terms(order: ServiceOrder, account: Account, status: AccountStatu
         holder=f"user {account.effective_user(order.ref.name)!r} on project {account.project.name!r}",
         user_ref=order.children.name("user"),
         scope=(status.user_id, status.project_id, *roles),
-        delivered=delivery.consumer_secret_reference(order.ref),
+        delivered_secret=delivery.consumer_secret_reference(order.ref),
         schedule=account.schedule,
         paused=order.paused,
     )

@@ -124,11 +124,13 @@ def push_secret(order: ServiceOrder, content: str) -> Body:
     return {"kind": PUSH_SECRET, "metadata": meta, "spec": spec}
 
 
-def external_secret(order: ServiceOrder, content: str, synced: str, keys: Sequence[str] = _PASSWORD_KEYS) -> Body:
+def external_secret(
+    order: ServiceOrder, content: str, synced_version: str, keys: Sequence[str] = _PASSWORD_KEYS
+) -> Body:
     """Builds the ExternalSecret that fetches the consumer Secret from OpenBao.
 
-    content  the `digest` of the source Secret
-    synced   `status.syncedResourceVersion` of the PushSecret, which changes with each push
+    content         the `digest` of the source Secret
+    synced_version  `status.syncedResourceVersion` of the PushSecret, which changes with each push
     """
     key = remote_key(order.ref)
     spec = {
@@ -137,11 +139,11 @@ def external_secret(order: ServiceOrder, content: str, synced: str, keys: Sequen
         "target": {"name": consumer_name(order.ref), "creationPolicy": "Owner"},
         "data": [{"secretKey": name, "remoteRef": {"key": key, "property": name}} for name in keys],
     }
-    meta = metadata(order, consumer_name(order.ref), order.ref.namespace, {FORCE_SYNC: f"{content}/{synced}"})
+    meta = metadata(order, consumer_name(order.ref), order.ref.namespace, {FORCE_SYNC: f"{content}/{synced_version}"})
     return {"kind": EXTERNAL_SECRET, "metadata": meta, "spec": spec}
 
 
-def predict_consumer_secret(order: ServiceOrder, seen: Observed) -> Body:
+def predict_consumer_secret(order: ServiceOrder, observed: Observed) -> Body:
     """Predicts the metadata that External Secrets writes to the consumer Secret, for a dry run.
 
     If that Secret exists, the result is a merge patch, in which None removes a key.
@@ -150,12 +152,14 @@ def predict_consumer_secret(order: ServiceOrder, seen: Observed) -> Body:
     own_labels = {**labels(order.ref), "reconcile.external-secrets.io/managed": "true"}
     secret = order.secret_metadata.onto({**secret, "metadata": {**secret["metadata"], "labels": own_labels}})
     meta = secret["metadata"]
-    if live := seen.of(secret):
+    if live := observed.get(secret):
         for field in ("labels", "annotations"):
             meta[field] = dict.fromkeys(_copied_keys(live.metadata, field)) | meta.get(field, {})
-    elif external := seen.of(external_reference(order.ref)):
+    elif external_secret := observed.get(external_reference(order.ref)):
         owner = {"apiVersion": EXTERNAL_SECRET.api_version, "kind": EXTERNAL_SECRET.kind, "controller": True}
-        meta["ownerReferences"] = [{**owner, "name": external.metadata.name, "uid": external.metadata.uid}]
+        meta["ownerReferences"] = [
+            {**owner, "name": external_secret.metadata.name, "uid": external_secret.metadata.uid}
+        ]
     return secret
 
 

@@ -52,7 +52,7 @@ class LoginContent(Model):
     fault: str = ""
 
 
-def decide_publish(order: ServiceOrder, generation: int, content: LoginContent | None, seen: Observed) -> Decision:
+def decide_publish(order: ServiceOrder, generation: int, content: LoginContent | None, observed: Observed) -> Decision:
     """Returns the delivery's next write and its condition, which is True once the consumer Secret is up to date.
 
     content  None if the generation's password cannot be read
@@ -64,73 +64,75 @@ def decide_publish(order: ServiceOrder, generation: int, content: LoginContent |
         )
     # The first unfinished delivery stage decides. Each check returns None once its stage is done.
     return (
-        _check_source(order, content, seen)
-        or _check_push(order, content, seen)
-        or _check_foreign_secret(order, seen)
-        or _check_fetch(order, content, seen)
-        or _check_explicit_metadata(order, seen)
+        _check_source(order, content, observed)
+        or _check_push(order, content, observed)
+        or _check_foreign_secret(order, observed)
+        or _check_fetch(order, content, observed)
+        or _check_explicit_metadata(order, observed)
         or _check_readable(content)
-        or _report_delivered(order, content, seen.now)
+        or _report_delivered(order, content, observed.now)
     )
 
 
-def _check_source(order: ServiceOrder, content: LoginContent, seen: Observed) -> Decision | None:
+def _check_source(order: ServiceOrder, content: LoginContent, observed: Observed) -> Decision | None:
     """Requests a write of the source Secret. Returns None once that contains the credential."""
     source = order.source_metadata.onto(delivery.source_secret(order))
-    source_with_deferral = legacy.with_deferral_recorded(source, order, seen)
-    return _write_if_different(order, source_with_deferral, seen, content.source)
+    source_with_deferral = legacy.with_deferral_recorded(source, order, observed)
+    return _write_if_different(order, source_with_deferral, observed, content.source)
 
 
-def _check_push(order: ServiceOrder, content: LoginContent, seen: Observed) -> Decision | None:
+def _check_push(order: ServiceOrder, content: LoginContent, observed: Observed) -> Decision | None:
     """Requests a write of the PushSecret, and waits for its push. Returns None once OpenBao has the credential."""
     push = delivery.push_secret(order, content.digest)
-    if (decision := _write_if_different(order, push, seen)) is not None:
+    if (decision := _write_if_different(order, push, observed)) is not None:
         return decision
-    pushed = seen.of(push)
-    assert pushed is not None
-    if source_deleted(pushed):
+    push_secret = observed.get(push)
+    assert push_secret is not None
+    if source_deleted(push_secret):
         # This PushSecret never reads its source again. Deleting it is safe, because it has nothing left in OpenBao.
         message = (
             f"{mention(push)} is being recreated because its source Secret was temporarily"
-            f" missing{ready_detail(pushed)}"
+            f" missing{ready_detail(push_secret)}"
         )
-        return _report_waiting(message, write(WriteOperation.DELETE, push, exact=True))
-    if not _has_pushed(pushed, seen.of(delivery.external_reference(order.ref)), content.digest):
-        return _report_waiting(f"{mention(push)} has not pushed the credential to OpenBao yet{ready_detail(pushed)}")
+        return _report_waiting(message, write(WriteOperation.DELETE, push, if_unchanged=True))
+    if not _has_pushed(push_secret, observed.get(delivery.external_reference(order.ref)), content.digest):
+        return _report_waiting(
+            f"{mention(push)} has not pushed the credential to OpenBao yet{ready_detail(push_secret)}"
+        )
     return None
 
 
-def _has_pushed(pushed: Child, external: Child | None, digest: str) -> bool:
+def _has_pushed(push_secret: Child, external_secret: Child | None, digest: str) -> bool:
     """True if OpenBao has the content with this digest."""
-    version = pushed.status.synced_resource_version
-    if not version or not is_condition_true(pushed.status.conditions, "Ready"):
+    version = push_secret.status.synced_resource_version
+    if not version or not is_condition_true(push_secret.status.conditions, "Ready"):
         return False
     # The PushSecret's `Ready` may refer to an earlier push. For new content, require a different push than the one that
     # the ExternalSecret last fetched.
-    last_fetch = external.metadata.annotations.get(delivery.FORCE_SYNC, "") if external else ""
+    last_fetch = external_secret.metadata.annotations.get(delivery.FORCE_SYNC, "") if external_secret else ""
     fetched_digest, _, fetched_version = last_fetch.partition("/")
     return fetched_digest in ("", digest) or version != fetched_version
 
 
-def _check_foreign_secret(order: ServiceOrder, seen: Observed) -> Decision | None:
+def _check_foreign_secret(order: ServiceOrder, observed: Observed) -> Decision | None:
     """Reports an error instead of creating the ExternalSecret if a foreign Secret has the consumer Secret's name.
 
     External Secrets would silently adopt that Secret, drop its keys, and delete it with the ExternalSecret.
     """
-    if not is_consumer_foreign(order, seen):
+    if not is_consumer_foreign(order, observed):
         return None
-    consumer = seen.of(delivery.consumer_secret_reference(order.ref))
+    consumer = observed.get(delivery.consumer_secret_reference(order.ref))
     assert consumer is not None
     if belongs_to_other_order(order.ref, consumer.metadata):
         return _report_error(describe_foreign(order.ref, consumer.metadata))
     return _report_error(describe_foreign_child(SECRET, order.ref.namespace, delivery.consumer_name(order.ref)))
 
 
-def is_consumer_foreign(order: ServiceOrder, seen: Observed) -> bool:
+def is_consumer_foreign(order: ServiceOrder, observed: Observed) -> bool:
     """True if a foreign Secret has the consumer Secret's name, and no ExternalSecret exists that would adopt it."""
-    if seen.of(delivery.external_reference(order.ref)) is not None:
+    if observed.get(delivery.external_reference(order.ref)) is not None:
         return False
-    consumer = seen.of(delivery.consumer_secret_reference(order.ref))
+    consumer = observed.get(delivery.consumer_secret_reference(order.ref))
     return consumer is not None and not _was_fetched_for(order, consumer)
 
 
@@ -144,35 +146,37 @@ def _was_fetched_for(order: ServiceOrder, consumer: Child) -> bool:
     return any(owner.get("kind") == "ExternalSecret" and owner.get("name") == name for owner in owners)
 
 
-def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Observed) -> Decision | None:
+def _check_fetch(order: ServiceOrder, content: LoginContent, observed: Observed) -> Decision | None:
     """Requests a write of the ExternalSecret, and waits. Returns None once the consumer Secret is up to date."""
-    pushed = seen.of(delivery.push_reference(order.ref))
-    assert pushed is not None
+    push_secret = observed.get(delivery.push_reference(order.ref))
+    assert push_secret is not None
     keys = delivery.delivered_keys(content.source)
-    fetch = delivery.external_secret(order, content.digest, pushed.status.synced_resource_version, keys)
-    external = seen.of(fetch)
-    consumer = seen.of(delivery.consumer_secret_reference(order.ref))
+    fetch = delivery.external_secret(order, content.digest, push_secret.status.synced_resource_version, keys)
+    external_secret = observed.get(fetch)
+    consumer = observed.get(delivery.consumer_secret_reference(order.ref))
     stale_keys = _stale_keys(consumer, content)
 
     # Copy the order's labels and annotations, unless that alone would trigger a fetch after an upgrade.
-    needs_no_fetch = not stale_keys and external is not None and not has_obsolete_metadata(external.metadata, fetch)
-    if not (needs_no_fetch and legacy.is_metadata_deferred(order, seen)):
+    needs_no_fetch = (
+        not stale_keys and external_secret is not None and not has_obsolete_metadata(external_secret.metadata, fetch)
+    )
+    if not (needs_no_fetch and legacy.is_metadata_deferred(order, observed)):
         fetch = order.secret_metadata.onto(fetch)
-    if (decision := _write_if_different(order, fetch, seen)) is not None:
+    if (decision := _write_if_different(order, fetch, observed)) is not None:
         return decision
     if not stale_keys:
         return None
 
     state = _describe_stale(consumer, stale_keys)
-    wait = f"Waiting for the next sync of {mention(fetch)}{ready_detail(external)}"
+    wait = f"Waiting for the next sync of {mention(fetch)}{ready_detail(external_secret)}"
     message = f"{mention(delivery.consumer_secret_reference(order.ref))} {state}. {wait}"
-    return _report_waiting(message, *_push_again(pushed, external, consumer, seen.now))
+    return _report_waiting(message, *_push_again(push_secret, external_secret, consumer, observed.now))
 
 
-def reports_failed_fetch(order: ServiceOrder, seen: Observed) -> bool:
+def reports_failed_fetch(order: ServiceOrder, observed: Observed) -> bool:
     """True if External Secrets has tried to sync the consumer Secret, and has reported an error."""
-    external = seen.of(delivery.external_reference(order.ref))
-    ready = find_condition(external.status.conditions, "Ready") if external else None
+    external_secret = observed.get(delivery.external_reference(order.ref))
+    ready = find_condition(external_secret.status.conditions, "Ready") if external_secret else None
     return ready is not None and ready.status == "False"
 
 
@@ -193,37 +197,43 @@ def _describe_stale(consumer: Child | None, stale_keys: list[str]) -> str:
     return f"{state}, and must be deleted because it is immutable" if consumer.immutable else state
 
 
-def _push_again(pushed: Child, external: Child | None, consumer: Child | None, now: datetime) -> tuple[Write, ...]:
+def _push_again(
+    push_secret: Child, external_secret: Child | None, consumer: Child | None, now: datetime
+) -> tuple[Write, ...]:
     """Returns the annotation that repeats the push if the consumer Secret is still out of date after a fetch.
 
     The push or the fetch may have read an old value from a cache. A new push causes a new fetch, so both are repeated.
     """
-    if external is None or consumer is None or not external.status.refresh_time:
+    if external_secret is None or consumer is None or not external_secret.status.refresh_time:
         return ()
     # External Secrets copies the annotations to the Secret, which shows that the requested fetch has happened.
-    if consumer.metadata.annotations.get(delivery.FORCE_SYNC) != external.metadata.annotations.get(delivery.FORCE_SYNC):
+    if consumer.metadata.annotations.get(delivery.FORCE_SYNC) != external_secret.metadata.annotations.get(
+        delivery.FORCE_SYNC
+    ):
         return ()
-    fetched_at = external.status.refresh_time
-    if pushed.metadata.annotations.get(delivery.PUSH_AGAIN) == fetched_at:
+    fetched_at = external_secret.status.refresh_time
+    if push_secret.metadata.annotations.get(delivery.PUSH_AGAIN) == fetched_at:
         # The push has already been repeated for this fetch, so do not repeat it again.
         return ()
     if now - datetime.fromisoformat(fetched_at) < _STALE_PAUSE:
         return ()
-    return (annotate(reference_to(pushed), delivery.PUSH_AGAIN, fetched_at),)
+    return (annotate(reference_to(push_secret), delivery.PUSH_AGAIN, fetched_at),)
 
 
-def _check_explicit_metadata(order: ServiceOrder, seen: Observed) -> Decision | None:
+def _check_explicit_metadata(order: ServiceOrder, observed: Observed) -> Decision | None:
     """Waits until External Secrets has copied the labels and annotations of `spec.secret` to the consumer Secret."""
     secret = delivery.consumer_secret_reference(order.ref)
-    consumer = seen.of(secret)
+    consumer = observed.get(secret)
     assert consumer is not None
     meta = consumer.metadata
-    if includes(meta.labels, order.explicit.labels) and includes(meta.annotations, order.explicit.annotations):
+    if includes(meta.labels, order.explicit_metadata.labels) and includes(
+        meta.annotations, order.explicit_metadata.annotations
+    ):
         return None
     fetch = delivery.external_reference(order.ref)
     return _report_waiting(
         f"{mention(secret)} contains the current credential, but lacks labels or annotations from spec.secret."
-        f" Waiting for the next sync of {mention(fetch)}{ready_detail(seen.of(fetch))}"
+        f" Waiting for the next sync of {mention(fetch)}{ready_detail(observed.get(fetch))}"
     )
 
 
@@ -251,17 +261,17 @@ def _report_delivered(order: ServiceOrder, content: LoginContent, now: datetime)
 
 
 def _write_if_different(
-    order: ServiceOrder, wanted: Body, seen: Observed, data: dict[str, str] | None = None
+    order: ServiceOrder, desired: Body, observed: Observed, data: dict[str, str] | None = None
 ) -> Decision | None:
-    """Writes the source Secret, the PushSecret or the ExternalSecret unless it matches its manifest `wanted`.
+    """Writes the source Secret, the PushSecret or the ExternalSecret unless it matches its manifest `desired`.
 
     It returns the False condition with that write, or None if nothing has to be written.
 
     data  for the source Secret, the fingerprints of the values that it must have
     """
-    live = seen.of(wanted)
+    live = observed.get(desired)
     if live is None:
-        return _apply(wanted)
+        return _apply(desired)
     if obstacle := foreign_or_deleting(live, order.marks):
         if obstacle.phase is Phase.REFUSED:
             # An object with this name exists, but the order does not own it.
@@ -271,48 +281,48 @@ def _write_if_different(
 
     if data is not None and not has_data(live, data):
         # The credential or its formats have changed, so update the source Secret.
-        return _apply(wanted)
-    if _is_up_to_date(order, live, wanted):
+        return _apply(desired)
+    if _is_up_to_date(order, live, desired):
         return None
     # Only the source Secret has `data`, so None means the PushSecret or the ExternalSecret.
     is_transfer = data is None
-    if is_transfer and _needs_only_owner_references(order, live, wanted):
+    if is_transfer and _needs_only_owner_references(order, live, desired):
         # This write leaves our labels out, because a new label would make External Secrets push or fetch.
-        return _apply(_without_own_labels(wanted))
-    return _apply(wanted)
+        return _apply(_without_own_labels(desired))
+    return _apply(desired)
 
 
-def _is_up_to_date(order: ServiceOrder, live: Child, wanted: Body) -> bool:
+def _is_up_to_date(order: ServiceOrder, live: Child, desired: Body) -> bool:
     """True if the object's spec and metadata need no write."""
-    if has_obsolete_metadata(live.metadata, wanted):
+    if has_obsolete_metadata(live.metadata, desired):
         # The object still has a label or annotation that was removed from the order.
         return False
     if order.marks.controls(live.metadata):
         # The owner reference proves that the object is the order's, so it needs no labels. CobaltCore sets none, and
         # adding them after a takeover would make External Secrets push and fetch for every order.
-        return matches_manifest(live, _without_own_labels(wanted))
-    return matches_manifest(live, wanted)
+        return matches_manifest(live, _without_own_labels(desired))
+    return matches_manifest(live, desired)
 
 
-def _needs_only_owner_references(order: ServiceOrder, live: Child, wanted: Body) -> bool:
-    """True if CobaltCore created the object, and it differs from `wanted` only in owner references and our labels."""
+def _needs_only_owner_references(order: ServiceOrder, live: Child, desired: Body) -> bool:
+    """True if CobaltCore created the object, and it differs from `desired` only in owner references and our labels."""
     has_our_labels = bool(live.metadata.labels.keys() & order.marks.labels.keys())
     if has_our_labels or not order.marks.controls(live.metadata):
         return False
-    unlabelled = _without_own_labels(wanted)
+    unlabelled = _without_own_labels(desired)
     return matches_manifest(live, {**unlabelled, "metadata": _without_field(unlabelled["metadata"], "ownerReferences")})
 
 
-def _without_own_labels(wanted: Body) -> Body:
+def _without_own_labels(desired: Body) -> Body:
     """Returns the manifest without the two labels that name its order. Labels that are copied from the order stay."""
-    copied = {key: value for key, value in wanted["metadata"]["labels"].items() if not is_own_key(key)}
-    return InheritedMetadata(labels=copied).onto({**wanted, "metadata": _without_field(wanted["metadata"], "labels")})
+    copied = {key: value for key, value in desired["metadata"]["labels"].items() if not is_own_key(key)}
+    return InheritedMetadata(labels=copied).onto({**desired, "metadata": _without_field(desired["metadata"], "labels")})
 
 
 def _apply(manifest: Body) -> Decision:
     advice = IF_SOURCE_DENIED if manifest["kind"] == SECRET else ""
     return _report_waiting(
-        f"{mention(manifest)} has not been applied yet.", write(WriteOperation.APPLY, manifest, if_denied=advice)
+        f"{mention(manifest)} has not been applied yet.", write(WriteOperation.APPLY, manifest, denial_hint=advice)
     )
 
 

@@ -41,7 +41,7 @@ async def test_store_that_is_merely_not_ready_does_not_count_as_gone(registered:
     world, mine = registered.world, push(registered.world.order_ns)
     management = world.clusters.management
     assert not await stores.is_stranded(management, mine)
-    assert not await stores.is_stranded(management, mine, last=True)
+    assert not await stores.is_stranded(management, mine, is_final_check=True)
     await drop_store(world, world.order_ns)
     assert await stores.is_stranded(management, mine)
     assert await stores.is_stranded(management, push(world.order_ns, "PushSecret synced")), "words do not count"
@@ -80,7 +80,7 @@ async def test_store_without_login_data_counts_as_gone_in_a_terminating_namespac
     await world.admin.create(SECRET, {"metadata": {"name": "tls", "namespace": namespace, **keep}})
     await world.admin._request("DELETE", NAMESPACE, None, namespace)
     assert not await stores.is_stranded(management, push(namespace)), "the message is outdated"
-    assert await stores.is_stranded(management, push(namespace, "Vault is sealed"), last=True)
+    assert await stores.is_stranded(management, push(namespace, "Vault is sealed"), is_final_check=True)
 
     certificate = await world.admin.patch(SECRET, namespace, "tls", {"metadata": {"finalizers": None}})
     await world.admin.delete(SECRET, namespace, "tls", certificate["metadata"]["uid"])

@@ -90,7 +90,7 @@ async def test_rejection_is_recorded_even_if_no_step_waits_for_it_any_more(cloud
 
 async def test_step_with_outdated_input_does_not_reset_the_rejection(cloud):
     client, old = OpenStack(), admin_of(cloud, cloud.clouds_yaml(password="wrong"))
-    for admin in (old, replace(old, authority=old.authority + "\n")) * 3:
+    for admin in (old, replace(old, ca_pem=old.ca_pem + "\n")) * 3:
         await error_of(client.log_in(admin, within()))
     assert cloud.failed_logins == 2
 

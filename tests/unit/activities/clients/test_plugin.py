@@ -27,7 +27,8 @@ from workflows.api.kinds import KEYSTONE_PROJECT
 LOG_IN = """
 import asyncio, json, pathlib, sys
 from activities.clients.kube import plugin
-asyncio.run(plugin.log_in(json.loads(sys.argv[1])["exec"], None, pathlib.Path(), person=sys.argv[2] == "person"))
+person = sys.argv[2] == "person"
+asyncio.run(plugin.log_in(json.loads(sys.argv[1])["exec"], None, pathlib.Path(), logs_to_terminal=person))
 """
 ENVIRONMENT = {"PATH": os.defpath, "PYTHONPATH": str(ROOT)}
 
@@ -43,7 +44,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ScriptedOpenBao
 @pytest.fixture
 def plugin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Plugin:
     """In this process it runs without the terminal that the tests may have."""
-    monkeypatch.setattr(plugins, "_prompts", lambda person: nullcontext(subprocess.DEVNULL))
+    monkeypatch.setattr(plugins, "_prompts", lambda logs_to_terminal: nullcontext(subprocess.DEVNULL))
     made = Plugin(tmp_path)
     made.returns(token="new")
     return made
@@ -147,7 +148,7 @@ async def test_login_plugin_times_out_if_no_person_is_there_to_answer_it(
 ) -> None:
     monkeypatch.setattr(plugins, "UNATTENDED_SECONDS", 0.05)
     with pytest.raises(plugins.PluginFailed, match="it did not exit within"):
-        await plugins.log_in(plugin.user(command="sleep", args=["600"])["exec"], None, Path(), person=False)
+        await plugins.log_in(plugin.user(command="sleep", args=["600"])["exec"], None, Path(), logs_to_terminal=False)
 
 
 @pytest.mark.parametrize(("mode", "interactive"), [("IfAvailable", True), ("Never", False)])

@@ -49,7 +49,9 @@ class Server:
         return Transport(self.url, authorization=f"Bearer {self.offered}")
 
     def client(self, *, person: bool = False) -> Cluster:
-        self.clients.append(Cluster("", Transport(self.url, authorization="Bearer first"), self.renew, person=person))
+        self.clients.append(
+            Cluster("", Transport(self.url, authorization="Bearer first"), self.renew, interactive=person)
+        )
         return self.clients[-1]
 
     def kubeconfig(self, current: str, url: str = "", **users: Object) -> str:

@@ -88,11 +88,11 @@ async def test_token_is_reloaded_from_the_kubeconfig_after_a_rejection(tmp_path:
         valid = "second"
         write(str(server.make_url("")).rstrip("/"), valid)
         assert await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
-        assert cluster.connection.refused == ""
+        assert cluster.connection.failure_reason == ""
         valid = "third"
         with pytest.raises(ClusterError):
             await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
-        assert "rejected the credentials" in cluster.connection.refused
+        assert "rejected the credentials" in cluster.connection.failure_reason
         await cluster.close()
 
 

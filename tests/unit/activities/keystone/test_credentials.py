@@ -220,7 +220,7 @@ async def test_missing_store_has_time_to_return_before_a_backup_is_given_up() ->
         async with await ctx.projection() as projection:
             await projection.get(PUSH)
             await stores.mark_stranded_push_secrets(ctx, projection)
-            assert bool(projection.seen.stranded) is is_overdue
+            assert bool(projection.observed.stranded) is is_overdue
         await asyncio.sleep(60)
 
 
@@ -297,7 +297,7 @@ async def test_revocation_fills_in_the_users_login(monkeypatch: pytest.MonkeyPat
 @clock.virtual
 async def test_domain_of_an_unresolved_group_is_read_to_identify_the_grant() -> None:
     group = unreported(imported(KORC_KEYSTONE_GROUP, "group", name="staff", domainRef="domain"))
-    projection = AsyncMock(seen=seen(group))
+    projection = AsyncMock(observed=seen(group))
     await keystoneroleassignment._read_existing_grant_ids(context(), projection)
     projection.get_missing.assert_awaited_with(reference(KORC_DOMAIN, PLANE.namespace, "domain"))
 

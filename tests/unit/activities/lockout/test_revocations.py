@@ -80,9 +80,9 @@ async def test_lockout_spares_a_control_plane_and_the_same_namespace_on_another_
     clusters = Registered(new=FakeApiServer())
     await clusters.management.create(LEASE, lockout().lease())
     reader = LockoutReader(clusters, ClusterNames(clusters, REGISTRY))
-    assert await reader.of(ORDER, inputs().order, PLANE)
-    assert not await reader.of(NEW, inputs().order, PLANE)
-    assert not await reader.of(ORDER.model_copy(update={"kind": CONTROL_PLANE.kind}), inputs().order, PLANE)
+    assert await reader.read(ORDER, inputs().order, PLANE)
+    assert not await reader.read(NEW, inputs().order, PLANE)
+    assert not await reader.read(ORDER.model_copy(update={"kind": CONTROL_PLANE.kind}), inputs().order, PLANE)
 
 
 @story_test
@@ -97,7 +97,7 @@ async def test_pass_of_a_lockout_that_was_undone_meanwhile_revokes_nothing(story
 
 def test_lockout_prefers_the_plane_that_serves_the_kind() -> None:
     serving = plane()
-    kind = SimpleNamespace(gate=lambda candidate: None if candidate is serving else "closed")
+    kind = SimpleNamespace(check_gates=lambda candidate: None if candidate is serving else "closed")
     assert passes._plane_for(kind, [PLANE, serving]) is serving
 
 

@@ -123,7 +123,7 @@ async def test_lockout_follows_a_renamed_cluster_and_spares_other_clusters() -> 
     for cluster in ("", "old", "other"):
         await clusters.management.create(LEASE, lockout(cluster).lease())
     reader = LockoutReader(clusters, ClusterNames(clusters, REGISTRY))
-    assert [each.cluster for each in await reader.of(NEW, inputs(status=STATUS).order, PLANE)] == ["old"]
+    assert [each.cluster for each in await reader.read(NEW, inputs(status=STATUS).order, PLANE)] == ["old"]
 
 
 @pytest.mark.parametrize(("holder", "made_on", "labeled"), [(NEW, "", OLD), (OLD, "", NEW), (OLD, "old", OLD)])
@@ -146,14 +146,14 @@ async def test_deleted_role_blocks_its_project_with_a_child_under_the_previous_c
     ctx = replace(ctx, inputs=ctx.inputs.model_copy(update={"ref": NEW}))
     ref = OLD.model_copy(update={"kind": "KeystoneRoleAssignment"})
     meta = {"name": ref.name, "namespace": ref.namespace, "finalizers": ["example.com/hold"]}
-    role = await ctx.home.create(
+    role = await ctx.order_cluster.create(
         KEYSTONE_ROLE_ASSIGNMENT, {"metadata": meta, "spec": {"projectRef": {"name": NEW.name}}}
     )
     key = (KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, ref.name)
-    await ctx.home.patch(
+    await ctx.order_cluster.patch(
         *key, {"status": {"conditions": [{"type": "AssignmentReady", "status": "True"}]}}, sub="status"
     )
-    await ctx.home.delete(*key, role["metadata"]["uid"])
+    await ctx.order_cluster.delete(*key, role["metadata"]["uid"])
     claim = own_claim(ref, ctx.inputs.order.model_copy(update={"uid": role["metadata"]["uid"]}))
     await claims.claim(ctx.management, "openstack", claim, ref.workflow_id, ownership_labels(ref))
     child = {"name": "grant", "namespace": "openstack", "labels": ownership_labels(ref.under(labeled))}
@@ -284,7 +284,7 @@ async def test_deleted_order_gets_no_finalizer() -> None:
 @clock.virtual
 async def test_probed_login_is_read_only_for_a_served_external_plane(is_served: bool, mode: str, reads: bool) -> None:
     management = SimpleNamespace(reads=SimpleNamespace(since_scheduled=AsyncMock(return_value=None)))
-    kinds = SimpleNamespace(resources={CONTROL_PLANE.kind}, serves=lambda *_: is_served)
+    kinds = SimpleNamespace(resources={CONTROL_PLANE.kind}, manages=lambda *_: is_served)
     raw = {"metadata": {"name": "cp", "namespace": "openstack"}, "spec": {"services": {"keystone": {"mode": mode}}}}
     await plane_of_tenant(management, kinds, raw, "shop", "")
     assert management.reads.since_scheduled.called is reads

@@ -188,6 +188,6 @@ async def test_a_lockout_holds_under_every_name_of_its_cluster_also_for_a_new_or
     plane = ControlPlane.model_validate({"metadata": {"name": "cp", "namespace": "openstack"}})
 
     paused = SEEN.model_copy(update={"paused": "by its annotation"})
-    assert bool(await lockouts.of(ref("renamed"), paused, plane)) is holds
+    assert bool(await lockouts.read(ref("renamed"), paused, plane)) is holds
     new = ref("renamed").model_copy(update={"name": "new"})
-    assert bool(await lockouts.of(new, ObservedOrder(uid="u3", plane_key="openstack/cp"), plane)) is holds
+    assert bool(await lockouts.read(new, ObservedOrder(uid="u3", plane_key="openstack/cp"), plane)) is holds

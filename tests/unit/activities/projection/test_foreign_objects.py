@@ -90,11 +90,13 @@ async def test_only_the_first_provisioning_assumes_that_a_child_is_missing(is_re
     await put(ctx, PROJECT, labels={})
     async with await ctx.projection() as projection:
         await projection.expect_missing(PROJECT)
-        assert projection.seen.of(PROJECT)
+        assert projection.observed.get(PROJECT)
 
 
 def claim(name: str, **body: str) -> Write:
-    return Write(act=WriteOperation.CLAIM, kind=LEASE, namespace="openstack", name=name, body={"metadata": {}, **body})
+    return Write(
+        operation=WriteOperation.CLAIM, kind=LEASE, namespace="openstack", name=name, body={"metadata": {}, **body}
+    )
 
 
 @clock.virtual
@@ -103,7 +105,7 @@ async def test_read_only_check_finds_another_orders_claim_on_all_spellings() -> 
     await claims.claim(ctx.management, "openstack", "folded", "another", {})
     async with await ctx.projection() as projection:
         await projection.drive(lambda _seen: RemovalDecision(writes=(claim("exact", folded="folded"),)))
-        assert projection.seen.claims == {"exact": "another"}
+        assert projection.observed.claims == {"exact": "another"}
 
 
 @clock.virtual
@@ -122,7 +124,7 @@ async def test_missing_crd_proves_that_a_project_is_gone_only_without_the_plane(
         ctx.management.lacks.add(KORC_PROJECT)
     with pytest.raises(NotServed):
         await remove_project(with_plane)
-    assert not (await remove_project(without_plane)).left
+    assert not (await remove_project(without_plane)).remaining
 
 
 @clock.virtual
@@ -156,7 +158,7 @@ async def test_foreign_probe_is_read_while_the_child_has_no_id() -> None:
     await put(ctx, probe, labels={})
     async with await ctx.projection() as projection:
         await ctx.read(projection, ACCOUNT, [(user, probe)])
-        assert projection.seen.of(probe)
+        assert projection.observed.get(probe)
 
 
 @clock.virtual

@@ -96,7 +96,7 @@ async def test_write_deadline_counts_from_the_start_of_the_step(
     left: list[float] = []
 
     def guard(*given: Any, **how: Any) -> WriteGuard:
-        left.append(WriteGuard(*given, **how).left)
+        left.append(WriteGuard(*given, **how).seconds_left)
         raise Lent
 
     monkeypatch.setattr("activities.step.runner.WriteGuard", guard)
@@ -149,9 +149,9 @@ async def test_nothing_is_written_for_a_spec_that_was_edited_while_the_step_wait
     guard = partial(
         WriteGuard, cast(Cluster, cluster), KEYSTONE_SERVICE, inputs("KeystoneService").ref, "u", deleting=False
     )
-    await guard(generation=2, begun=time.monotonic()).check()
+    await guard(generation=2, started_at=time.monotonic()).check()
     with pytest.raises(StepObsolete, match="has changed"):
-        await guard(generation=1, begun=time.monotonic()).check()
+        await guard(generation=1, started_at=time.monotonic()).check()
 
 
 @pytest.mark.parametrize(("request_now", "is_obsolete"), [("u/1", False), ("", False), ("u/2", True)])
@@ -171,7 +171,7 @@ async def test_step_writes_nothing_for_a_deleted_order_and_a_removal_nothing_for
     cluster = OrderAndPlane(None, deleting=is_deleted)
     generation = cluster._order["metadata"]["generation"] = 2 if is_deleted else 1
     ref = inputs("KeystoneService").ref
-    guard = partial(WriteGuard, cluster, KEYSTONE_SERVICE, ref, "u", generation=generation, begun=time.monotonic())
+    guard = partial(WriteGuard, cluster, KEYSTONE_SERVICE, ref, "u", generation=generation, started_at=time.monotonic())
     await guard(deleting=is_deleted).check()
     with pytest.raises(StepObsolete):
         await guard(deleting=not is_deleted).check()

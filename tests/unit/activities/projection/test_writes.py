@@ -128,7 +128,11 @@ async def test_later_writes_are_dropped_if_a_creation_finds_its_name_taken() -> 
 async def test_exact_write_fails_if_the_child_has_changed_since_it_was_read(act: WriteOperation, exact: bool) -> None:
     ctx = context()
     await put(ctx, PROJECT)
-    planned = write(act, PROJECT, exact=exact) if act is WriteOperation.APPLY else patch(PROJECT, EDIT, exact=exact)
+    planned = (
+        write(act, PROJECT, if_unchanged=exact)
+        if act is WriteOperation.APPLY
+        else patch(PROJECT, EDIT, if_unchanged=exact)
+    )
     async with await ctx.projection() as projection:
         await projection.get(PROJECT)
         await ctx.management.patch(*ObjectKey.of(PROJECT), EDIT)
@@ -142,7 +146,7 @@ async def test_step_decides_again_if_an_object_that_it_assumed_missing_exists() 
     await put(ctx, PROJECT, labels={})
     async with await ctx.projection() as projection:
         await projection.expect_missing(PROJECT)
-        assert (await projection.drive(lambda seen: RemovalDecision(left=tuple(seen.children)))).left
+        assert (await projection.drive(lambda seen: RemovalDecision(remaining=tuple(seen.children)))).remaining
 
 
 @pytest.mark.parametrize(
@@ -156,7 +160,7 @@ async def test_another_orders_claim_on_all_spellings_blocks_a_claim(
     ctx = context()
     await claims.claim(ctx.management, "openstack", "folded", holder, labels)
     claim = Write(
-        act=WriteOperation.CLAIM,
+        operation=WriteOperation.CLAIM,
         kind=LEASE,
         namespace="openstack",
         name="exact",
@@ -234,14 +238,16 @@ async def test_removal_does_not_read_an_import_with_the_orders_own_labels() -> N
     async with await ctx.projection() as projection:
         await projection.get(PROJECT)
         await read_importers(ctx, projection)
-    assert {key.name for key in projection.seen.children} == {PROJECT["metadata"]["name"], "theirs"}
+    assert {key.name for key in projection.observed.children} == {PROJECT["metadata"]["name"], "theirs"}
 
 
 @clock.virtual
 async def test_references_are_filtered_on_a_server_without_field_selectors() -> None:
     ctx = context()
     ann, bob = ({"spec": {"userRef": {"name": name}}} for name in ("ann", "bob"))
-    ctx.home.list = AsyncMock(side_effect=[ClusterError("listing", 400, "BadRequest", ""), {"items": [ann, bob]}])
+    ctx.order_cluster.list = AsyncMock(
+        side_effect=[ClusterError("listing", 400, "BadRequest", ""), {"items": [ann, bob]}]
+    )
     assert await references.list_referring_orders(ctx, KEYSTONE_ROLE_ASSIGNMENT, {"userRef": "ann"}) == [ann]
 
 
@@ -356,10 +362,10 @@ async def test_backup_is_given_up_only_if_its_store_can_never_work_again() -> No
             "resourceVersion": "1",
             "deletionTimestamp": "2000-01-01T00:00:00Z",
         }
-        projection.take(PUSH_SECRET, {"metadata": overdue, "spec": PUSH["spec"] | push.spec})
+        projection.record(PUSH_SECRET, {"metadata": overdue, "spec": PUSH["spec"] | push.spec})
         await stores.mark_stranded_push_secrets(ctx, projection)
-    assert not projection.seen.stranded
-    assert await stores.is_stranded(ctx.management, push, last=True)
+    assert not projection.observed.stranded
+    assert await stores.is_stranded(ctx.management, push, is_final_check=True)
     await ctx.management.delete(*ObjectKey.of(account), uid)
     assert await stores.is_stranded(ctx.management, push)
 
@@ -446,9 +452,9 @@ async def test_undo_waits_for_the_revocation_of_a_credential_whose_secret_stays_
 @clock.virtual
 async def test_reference_that_is_no_name_causes_no_request() -> None:
     ctx = context(KEYSTONE_ROLE_ASSIGNMENT, userRef={"name": "../ann"}, projectRef={"name": "../atlas"})
-    ctx.home.get = AsyncMock()
+    ctx.order_cluster.get = AsyncMock()
     await references.targets(ctx)
-    assert not ctx.home.get.called
+    assert not ctx.order_cluster.get.called
 
 
 @clock.virtual
@@ -485,7 +491,7 @@ async def test_adopting_account_reads_the_users_of_other_orders() -> None:
         await ctx.read(
             projection, ACCOUNT, [(service.user_reference(ctx.order), service.user_probe(ctx.order, ctx.account))]
         )
-    assert projection.seen.of_kind(KORC_USER)
+    assert projection.observed.of_kind(KORC_USER)
 
 
 @clock.virtual
@@ -544,7 +550,7 @@ async def test_missing_crd_blocks_a_deletion_only_while_the_plane_exists() -> No
     with pytest.raises(NotServed):
         await removal._delete(ctx, stage, {})
     without_plane = replace(ctx, inputs=ctx.inputs.model_copy(update={"plane": None}))
-    assert not (await removal._delete(without_plane, stage, {})).left
+    assert not (await removal._delete(without_plane, stage, {})).remaining
 
 
 @clock.virtual
@@ -553,5 +559,5 @@ async def test_obsolete_step_keeps_the_record_of_a_refused_login(monkeypatch: py
     await claims.claim(ctx.writer, "openstack", "refused", ORDER.workflow_id, ctx.marks.labels)
     monkeypatch.setattr(controlplane.probe, "is_credential_rejected", lambda *_: False)
     await writes_only_under_guard(
-        ctx, lambda ctx: controlplane._clear_rejection_record(ctx, Mock(), AsyncMock(seen=Mock()))
+        ctx, lambda ctx: controlplane._clear_rejection_record(ctx, Mock(), AsyncMock(observed=Mock()))
     )

@@ -24,7 +24,7 @@ def test_doctor_warns_about_every_spelling_that_plane_assign_rejects(role):
     assert check.state is CheckState.WARN
     assert f"includes {role!r}, so anyone who can create orders in namespace books " in check.text
     with pytest.raises(CommandError, match="--any-role"):
-        roles.refuse_privileged([role])
+        roles.reject_privileged([role])
 
 
 def test_remedy_for_a_prefix_on_a_target_cluster_removes_only_the_privileged_roles():

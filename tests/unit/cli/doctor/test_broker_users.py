@@ -19,7 +19,7 @@ from worker.cli.doctor.plane.brokers import BrokerRef
 from worker.cli.output import show
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
-from workflows.children.manifests import REVOKED, Manifests
+from workflows.children.manifests import REVOKED, ChildManifests
 from workflows.rabbitmqvhost.cluster import MANAGEMENT_URL
 from workflows.rabbitmqvhost.topology import STRAY, TAG, USER, Topology, marks
 from workflows.reconcile.order import OrderRef
@@ -79,7 +79,7 @@ class Cloud:
     def order(self, *generations, namespace="openstack", cluster="", stem=USER, revoked=0):
         """Creates the Vhost and these User objects of the order `team-a/jobs`, and returns the name of its vhost."""
         ref = OrderRef(kind="RabbitMQVhost", cluster=cluster, namespace="team-a", name="jobs")
-        topology = Topology(Manifests(marks(ref, "uid"), self.planes[namespace]), "bus", ref)
+        topology = Topology(ChildManifests(marks(ref, "uid"), self.planes[namespace]), "bus", ref)
         for body in (topology.vhost(), *(topology.user(number, stem) for number in generations)):
             metadata = {**body["metadata"], "annotations": {REVOKED: str(revoked)}}
             self.put(body["kind"], namespace, metadata["name"], metadata, spec=body["spec"])

@@ -42,7 +42,7 @@ async def test_replicated_secrets_of_a_deleted_service_are_not_its_children(stor
     async def findings_with(name):
         meta = {"name": name, "namespace": story.plane, "labels": labels(story.service)}
         await story.admin.create(SECRET, {"metadata": meta})
-        return (await leftovers.search(story.world.clusters, REGISTRY)).left
+        return (await leftovers.search(story.world.clusters, REGISTRY)).findings
 
     for copy in ("billing-credentials", "renamed", f"{prefix(story.service)}source"):
         assert not await findings_with(copy)

@@ -24,7 +24,7 @@ from worker.cli.plane import init, quota_endpoints, quotas
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KORC_SERVICE, NAMESPACE
 from workflows.api.plane_spec import Quotas
-from workflows.children.manifests import Manifests, default_ownership_marks
+from workflows.children.manifests import ChildManifests, default_ownership_marks
 from workflows.keystone.services.catalog import CatalogManifests
 from workflows.keystonecatalogentry import decide
 from workflows.reconcile.order import OrderRef
@@ -51,7 +51,7 @@ def ordered(type_, name, marks=decide.marks):
     ref = OrderRef(kind="KeystoneCatalogEntry", cluster="edge", namespace="shop", name="mine")
     plane = ControlPlane.model_validate({"metadata": {"namespace": "other", "name": "cp"}})
     return CatalogManifests(
-        children=Manifests(marks(ref), plane), type=type_, name=name, endpoints=(), suffixes=decide.SUFFIXES
+        children=ChildManifests(marks(ref), plane), type=type_, name=name, endpoints=(), suffixes=decide.SUFFIXES
     )
 
 

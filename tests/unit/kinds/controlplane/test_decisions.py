@@ -40,14 +40,14 @@ PROBING = AdminProbeInput(
     children=CHILDREN,
     digest="new",
     has_password=True,
-    for_korc={"clouds.yaml": "x"},
-    for_probe={"clouds.yaml": "x"},
-    is_korcs=False,
-    before=None,
+    korc_values={"clouds.yaml": "x"},
+    probe_values={"clouds.yaml": "x"},
+    is_korc_secret=False,
+    previous_condition=None,
     has_children=False,
     has_moved=False,
 )
-LOGINS = [with_data(live(body), PROBING.for_korc) for body in manifests.korc_credential_secrets(CHILDREN)]
+LOGINS = [with_data(live(body), PROBING.korc_values) for body in manifests.korc_credential_secrets(CHILDREN)]
 PROBE = live(manifests.probe(CHILDREN, "new", ID))
 DOMAIN = live(manifests.domain(CHILDREN))
 
@@ -116,14 +116,14 @@ def test_other_operator_counts_as_running_only_while_it_holds_its_lease() -> Non
 
 
 def test_foreign_probe_or_secret_is_neither_used_nor_deleted() -> None:
-    login = with_data(live(manifests.probe_secret(CHILDREN, "new")), PROBING.for_probe)
+    login = with_data(live(manifests.probe_secret(CHILDREN, "new")), PROBING.probe_values)
     assert decide.decide_plane(PROBING, seen(login)).writes
     assert not decide.decide_plane(PROBING, seen(foreign(login))).writes
     assert not decide.decide_plane(PROBING, seen(login, foreign(PROBE))).writes
 
 
 def test_unrecorded_success_counts_only_while_the_spec_and_korcs_secrets_are_unchanged() -> None:
-    probing = replace(PROBING, before=PLANE.status.conditions[0])
+    probing = replace(PROBING, previous_condition=PLANE.status.conditions[0])
     assert is_last_success_valid(probing, seen(*LOGINS))
     assert not is_last_success_valid(probing, seen())
     assert not is_last_success_valid(
@@ -145,7 +145,9 @@ def test_move_to_another_keystone_is_recorded_and_discards_an_unused_domain_impo
 def test_clouds_yaml_is_accepted_only_for_the_admin_user_in_the_spec() -> None:
     def is_accepted(user: str) -> bool:
         cloud = {"auth": {"auth_url": PLANE.auth_url, "username": user}, "region_name": PLANE.region}
-        source = logins.LoginSource(uid="1", text=json.dumps({"clouds": {PLANE.cloud_name: cloud}}), is_korcs=True)
+        source = logins.LoginSource(
+            uid="1", text=json.dumps({"clouds": {PLANE.cloud_name: cloud}}), is_korc_secret=True
+        )
         return logins.check_source(PLANE, source, "") is None
 
     assert is_accepted("admin")
@@ -155,7 +157,7 @@ def test_clouds_yaml_is_accepted_only_for_the_admin_user_in_the_spec() -> None:
 
 def test_record_names_a_ca_certificate_only_if_the_probe_used_one() -> None:
     for data, expected in (({}, ""), ({"cacert": "x"}, CHILDREN.name("login-new"))):
-        probing = replace(PROBING, for_probe=PROBING.for_probe | data)
+        probing = replace(PROBING, probe_values=PROBING.probe_values | data)
         (recorded,) = created(decide.decide_plane(probing, seen(PROBE)))
         assert probing.record(seen(recorded)).external.ca_bundle_secret_ref.name == expected
 

@@ -53,13 +53,15 @@ def test_plane_edit_and_its_reversal_signal_exactly_the_affected_orders(
     path: str, value: object, signalled: str
 ) -> None:
     house, edited = House(), plane_with_database(2)
-    house.handler(CONTROL_PLANE).listed([plane_with_database(1)])
-    house.handler(KEYSTONE_PROJECT).listed([order("project"), order("frozen", "team-b"), order("other", plane="x")])
-    house.handler(KEYSTONE_SERVICE).listed([order("service"), order("unlisted", "team-b")])
-    house.handler(MARIADB_DATABASE).listed([order("database")])
-    house.handler(MARIADB_DATABASE, "edge-1").listed([order("far")])
-    house.handler(KEYSTONE_USER, "edge-1").listed([order("user")])
-    house.handler(KEYSTONE_ROLE_ASSIGNMENT).listed([order("role")])
+    house.handler(CONTROL_PLANE).on_list_page([plane_with_database(1)])
+    house.handler(KEYSTONE_PROJECT).on_list_page(
+        [order("project"), order("frozen", "team-b"), order("other", plane="x")]
+    )
+    house.handler(KEYSTONE_SERVICE).on_list_page([order("service"), order("unlisted", "team-b")])
+    house.handler(MARIADB_DATABASE).on_list_page([order("database")])
+    house.handler(MARIADB_DATABASE, "edge-1").on_list_page([order("far")])
+    house.handler(KEYSTONE_USER, "edge-1").on_list_page([order("user")])
+    house.handler(KEYSTONE_ROLE_ASSIGNMENT).on_list_page([order("role")])
     *parents, field = path.split(".")
     inner: Any = edited
     for each in parents:
@@ -78,8 +80,8 @@ def test_only_the_first_assignment_of_a_namespace_affects_its_orders() -> None:
 
     house = House()
     planes = house.handler(CONTROL_PLANE)
-    planes.listed([with_roles(1, "reader")])
-    house.handler(KEYSTONE_ROLE_ASSIGNMENT).listed([order("role")])
+    planes.on_list_page([with_roles(1, "reader")])
+    house.handler(KEYSTONE_ROLE_ASSIGNMENT).on_list_page([order("role")])
     planes.on_event("MODIFIED", with_roles(2, "reader", "member"))
     assert not house.changed()
     planes.on_event("MODIFIED", with_roles(3, "member", "reader"))
@@ -89,9 +91,9 @@ def test_only_the_first_assignment_of_a_namespace_affects_its_orders() -> None:
 def test_url_for_quotas_signals_only_the_projects_that_have_quotas_in_that_service() -> None:
     house = House()
     planes = house.handler(CONTROL_PLANE)
-    planes.listed([plane(generation=1)])
-    house.handler(KEYSTONE_PROJECT).listed([order("project")])
-    house.handler(KEYSTONE_USER).listed([order("user")])
+    planes.on_list_page([plane(generation=1)])
+    house.handler(KEYSTONE_PROJECT).on_list_page([order("project")])
+    house.handler(KEYSTONE_USER).on_list_page([order("user")])
     urls = {}
     for generation, (service, signalled) in enumerate([("network", 1), ("volume", 0), ("compute", 1)], start=2):
         edited = plane(generation=generation)
@@ -111,7 +113,7 @@ def external(name: str = "cp", mode: str = "External", **meta: object) -> Object
 def test_only_the_external_planes_of_served_namespaces_are_signalled() -> None:
     house = House(with_planes(["openstack"]))
     planes = house.handler(CONTROL_PLANE)
-    planes.listed([])
+    planes.on_list_page([])
     theirs = external("theirs", finalizers=["c5c3.io/orc-teardown"])
     for found in (external(), external("managed", "Managed"), external("elsewhere", namespace="other"), theirs):
         planes.on_event("ADDED", found)
@@ -123,9 +125,9 @@ def test_only_the_external_planes_of_served_namespaces_are_signalled() -> None:
 
 def test_a_served_plane_is_signalled_once_when_an_order_meets_a_refused_login() -> None:
     house = House(with_planes(["openstack"]))
-    house.handler(CONTROL_PLANE).listed([external()])
+    house.handler(CONTROL_PLANE).on_list_page([external()])
     projects = house.handler(KEYSTONE_PROJECT)
-    projects.listed([order()])
+    projects.on_list_page([order()])
     for message, signalled in (("first", {"cp"}), ("second", set())):
         refused = with_condition(order(), "ProjectReady", "False")
         refused["status"]["conditions"][0] |= {"reason": "AuthenticationFailed", "message": message}
@@ -142,9 +144,9 @@ def test_the_orders_that_log_in_are_signalled_when_a_served_plane_has_recorded_a
         found["status"]["conditions"][0]["message"] = f"Orders use the verified admin credential {login}"
         versions.append(found)
     planes = house.handler(CONTROL_PLANE)
-    planes.listed([versions[0]])
-    house.handler(KEYSTONE_USER).listed([order("user")])
-    house.handler(MARIADB_DATABASE).listed([order("database")])
+    planes.on_list_page([versions[0]])
+    house.handler(KEYSTONE_USER).on_list_page([order("user")])
+    house.handler(MARIADB_DATABASE).on_list_page([order("database")])
     planes.on_event("MODIFIED", versions[1])
     assert {ref.name for ref in house.changed()} == {"user"}
     planes.on_event("MODIFIED", versions[2])

@@ -41,7 +41,7 @@ class Watcher:
 
     async def gauges(self):
         for kind, handler in self._handlers:
-            handler.listed((await self._admin.list(kind))["items"])
+            handler.on_list_page((await self._admin.list(kind))["items"])
         # The virtual clock replaces `datetime` in the tests, but not in the watcher.
         with patch("watcher.index.plane_health.datetime", datetime):
             return self._engine.snapshot()
@@ -192,14 +192,14 @@ async def test_doctor_reports_no_unserved_plane_if_the_lease_does_not_list_the_n
 @pytest.mark.parametrize("served", ["my-cloud,dbs", "", None])
 def test_lease_distinguishes_no_served_namespace_from_an_unknown_list(served):
     before = Installation(served_planes="other").named_in({"metadata": {}})
-    assert Installation.of(Installation(served_planes=served).named_in(before)).served_planes == served
+    assert Installation.from_lease(Installation(served_planes=served).named_in(before)).served_planes == served
 
 
 def test_served_namespaces_on_the_lease_are_ignored_after_a_rollback():
     lease = Installation(served_planes="my-cloud").named_in({"metadata": {}})
     lease["spec"] = {"leaseTransitions": 1}
     lease["metadata"]["annotations"] |= {"c5c3.io/term": "1", "c5c3.io/operator-version-term": "1"}
-    assert Installation.of(lease).plane_namespaces is None
+    assert Installation.from_lease(lease).plane_namespaces is None
 
 
 # -- readiness --------------------------------------------------------------------------------------------------------
@@ -257,12 +257,12 @@ async def test_rejected_admin_credential_is_logged_as_one_warning(story, caplog,
 def test_only_a_failing_store_of_a_control_plane_is_counted(kind, namespace, name, status, count):
     house, with_cluster_store = House(), plane("other")
     with_cluster_store["spec"]["secretStoreRef"] = {"name": "shared"}
-    house.handler(CONTROL_PLANE).listed([plane(), with_cluster_store])
+    house.handler(CONTROL_PLANE).on_list_page([plane(), with_cluster_store])
     store = {"metadata": {"namespace": namespace, "name": name}}
-    house.handler(kind).listed([store])
+    house.handler(kind).on_list_page([store])
     assert house.index.health.unready_stores() == 0
 
     house.handler(kind).on_event("MODIFIED", {**store, "status": {"conditions": [{"type": "Ready", "status": status}]}})
     assert house.index.health.unready_stores() == count
-    house.handler(kind).listed([])
+    house.handler(kind).on_list_page([])
     assert house.index.health.unready_stores() == 0

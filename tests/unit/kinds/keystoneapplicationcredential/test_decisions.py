@@ -76,7 +76,7 @@ from workflows.reconcile.verdict import not_ready
 
 SERIES = CredentialTerms(
     children=CHILDREN,
-    delivered=CHILDREN.child(SECRET, "delivered"),
+    delivered_secret=CHILDREN.child(SECRET, "delivered"),
     schedule=Schedule(),
     title="",
     order_id="",
@@ -163,7 +163,7 @@ def test_role_is_pending_only_until_its_order_has_tried_to_grant_it() -> None:
 
 
 def test_blocked_order_neither_begins_nor_finishes_a_credential() -> None:
-    rotating = replace(BLOCKED, declared=2)
+    rotating = replace(BLOCKED, spec_generation=2)
     assert decide(FIRST, ONE, VALUES[0], delivered(1), series=BLOCKED).verdict.status
     assert not decide(FIRST, ONE, VALUES[0], series=rotating).writes
     assert writes(decide(FIRST, ONE, unreported(TWO), *VALUES[:2], series=rotating)) == WITHDRAW
@@ -213,7 +213,7 @@ def test_admin_revokes_if_the_users_password_is_unavailable() -> None:
 
 
 def test_defective_credential_is_replaced_even_during_a_grace_period() -> None:
-    assert generations(IN_GRACE, ONE, TWO).wanted == 2
+    assert generations(IN_GRACE, ONE, TWO).desired == 2
     for child in (
         annotated(TWO, {SCOPE: "other"}),
         annotated(TWO, {ROLES: "b"}),
@@ -222,36 +222,36 @@ def test_defective_credential_is_replaced_even_during_a_grace_period() -> None:
         with_status(TWO, id="recreated"),
         from_backup(TWO),
     ):
-        assert generations(IN_GRACE, ONE, child).wanted == 3
-        assert generations(IN_GRACE, ONE, child, series=replace(SERIES, paused=True)).wanted == 2
-    assert generations(IN_GRACE, ONE, TWO, from_backup(THREE)).wanted == 4
+        assert generations(IN_GRACE, ONE, child).desired == 3
+        assert generations(IN_GRACE, ONE, child, series=replace(SERIES, paused=True)).desired == 2
+    assert generations(IN_GRACE, ONE, TWO, from_backup(THREE)).desired == 4
 
 
 def test_lost_value_does_not_end_a_grace_period_if_clients_have_the_credential() -> None:
-    assert generations(IN_GRACE, ONE, TWO, secret("secret-v2"), delivered(2)).wanted == 2
-    assert generations(IN_GRACE, ONE, TWO, secret("secret-v2"), delivered(1)).wanted == 3
+    assert generations(IN_GRACE, ONE, TWO, secret("secret-v2"), delivered(2)).desired == 2
+    assert generations(IN_GRACE, ONE, TWO, secret("secret-v2"), delivered(1)).desired == 3
 
 
 def test_new_role_rotates_an_unrestricted_credential_once_no_other_is_pending() -> None:
     roles = frozenset({"a", "b"})
-    assert generations(FIRST, ONE, series=replace(SERIES, roles=roles)).due
-    assert not generations(FIRST, ONE, series=replace(SERIES, roles=roles, role_is_pending=True)).due
-    assert not generations(FIRST, credential(1, RESTRICTED), series=replace(RESTRICTED, roles=roles)).due
+    assert generations(FIRST, ONE, series=replace(SERIES, roles=roles)).is_due
+    assert not generations(FIRST, ONE, series=replace(SERIES, roles=roles, role_is_pending=True)).is_due
+    assert not generations(FIRST, credential(1, RESTRICTED), series=replace(RESTRICTED, roles=roles)).is_due
 
 
 def test_previous_credential_is_kept_only_during_its_grace_period_or_while_it_is_delivered() -> None:
     over = IN_GRACE.model_copy(update={"previous_delete_at": ago(1)})
-    assert 1 in generations(IN_GRACE, ONE, TWO).recovered().kept(2)
+    assert 1 in generations(IN_GRACE, ONE, TWO).with_recovered_status().kept(2)
     assert 1 in generations(over, ONE, TWO, delivered(1)).kept(2)
-    assert 1 not in generations(over, ONE, TWO).recovered().kept(2)
+    assert 1 not in generations(over, ONE, TWO).with_recovered_status().kept(2)
     assert 1 not in generations(over, expired(ONE), TWO, delivered(1)).kept(2)
-    assert 1 not in generations(IN_GRACE, ONE, TWO, annotated(OFFERED, {REVOKED: "1"})).recovered().kept(2)
-    assert generations(IN_GRACE, ONE, TWO, THREE, delivered(1)).switched(3, NOW).previous == 1
+    assert 1 not in generations(IN_GRACE, ONE, TWO, annotated(OFFERED, {REVOKED: "1"})).with_recovered_status().kept(2)
+    assert generations(IN_GRACE, ONE, TWO, THREE, delivered(1)).with_live_generation(3, NOW).previous == 1
 
 
 def test_failed_successor_stays_and_an_unusable_one_is_deleted() -> None:
     failed = generations(FIRST, ONE, unreported(TWO, REJECTED), secret("secret-v2"))
-    assert (failed.wanted, failed.is_unusable(2)) == (2, False)
+    assert (failed.desired, failed.is_unusable(2)) == (2, False)
     for child in (reporting(TWO, NOT_FOUND), expired(TWO)):
         assert 2 not in generations(FIRST, ONE, child).kept(2)
 
@@ -283,8 +283,8 @@ def test_successor_after_a_lost_role_is_only_a_trial_while_a_grace_period_runs()
         return generations(status, ONE, two, *children, series=RESTRICTED)
 
     two, three = (annotated(credential(number, RESTRICTED), {ROLES: "b"}) for number in (2, 3))
-    assert (after_loss().successor_is_trial, after_loss().wanted) == (True, 3)
-    assert after_loss(annotated(two, {SUFFICIENT_ROLES: "a"})).wanted == 2
+    assert (after_loss().successor_is_trial, after_loss().desired) == (True, 3)
+    assert after_loss(annotated(two, {SUFFICIENT_ROLES: "a"})).desired == 2
     assert after_loss(three).is_unusable(3)
     assert not after_loss(credential(3, RESTRICTED)).is_unusable(3)
     assert not after_loss(status=CredentialStatus(generation=2, id="id-2")).successor_is_trial
@@ -326,24 +326,24 @@ def test_rejected_password_is_offered_again_only_once_user_and_project_are_known
 
 
 def test_successor_that_is_being_deleted_or_not_available_does_not_become_live() -> None:
-    assert generations(FIRST, ONE, deleting(TWO)).wanted == 1
+    assert generations(FIRST, ONE, deleting(TWO)).desired == 1
     assert decide(FIRST, *VALUES, ONE, reporting(TWO, retrying())).fields["credentialGeneration"] == 1
 
 
 def test_expiry_in_the_status_applies_only_to_the_live_generation() -> None:
     state = generations(FIRST.model_copy(update={"expires_at": ago(1)}), ONE, TWO)
-    assert (state.expired(1), state.expired(2)) == (True, False)
+    assert (state.has_expired(1), state.has_expired(2)) == (True, False)
 
 
 def test_grace_period_ends_with_its_credential() -> None:
     expiring = found(ONE, expiresAt=ago(-60).isoformat())
-    assert generations(FIRST, expiring, TWO).switched(2, NOW).status.previous_delete_at == ago(-60)
+    assert generations(FIRST, expiring, TWO).with_live_generation(2, NOW).status.previous_delete_at == ago(-60)
     assert not generations(FIRST, TWO).deserves_grace(1)
 
 
 def test_delivered_credential_is_reported_as_ended_if_keystone_may_reject_it() -> None:
     def ends_at(*children: Child) -> datetime | None:
-        return generations(FIRST, ONE, TWO, *children).switched(2, NOW).status.delivered_expires_at
+        return generations(FIRST, ONE, TWO, *children).with_live_generation(2, NOW).status.delivered_expires_at
 
     assert ends_at() is None
     for cause in (deleting(ONE), annotated(ONE, {SCOPE: "other"}), annotated(OFFERED, {REVOKED: "1"})):
@@ -356,14 +356,14 @@ def test_only_a_restricted_credential_in_a_grace_period_gets_a_trial() -> None:
     ).successor_is_trial
     assert not generations(FIRST, credential(1, RESTRICTED), delivered(1), series=RESTRICTED).successor_is_trial
     finished = generations(IN_GRACE, ONE, credential(2, RESTRICTED), credential(3, RESTRICTED), series=RESTRICTED)
-    assert 3 not in finished.kept(finished.wanted)
+    assert 3 not in finished.kept(finished.desired)
 
 
 def test_taken_name_is_skipped_only_if_the_order_may_have_left_it_itself() -> None:
     taken = stopped("but got 409")
-    assert generations(NONE, unreported(ONE, taken)).wanted == 1
-    assert generations(FIRST, ONE, unreported(TWO, taken)).wanted == 3
-    assert generations(NONE, unreported(ONE, taken), annotated(VALUES[0], {LEFTOVERS: ""})).wanted == 2
+    assert generations(NONE, unreported(ONE, taken)).desired == 1
+    assert generations(FIRST, ONE, unreported(TWO, taken)).desired == 3
+    assert generations(NONE, unreported(ONE, taken), annotated(VALUES[0], {LEFTOVERS: ""})).desired == 2
 
 
 def test_credential_that_has_lost_its_child_is_recorded_as_unrevoked() -> None:
@@ -453,13 +453,13 @@ DAILY = {"interval": "24h", "gracePeriod": "1h"}
 def test_credential_is_due_after_its_interval_although_its_roles_are_unchanged() -> None:
     series = replace(SERIES, schedule=Schedule.model_validate(DAILY))
     old = FIRST.model_copy(update={"last_rotation": ago(25 * 3600)})
-    assert generations(old, ONE, delivered(1), series=series).due
-    assert not generations(FIRST, ONE, delivered(1), series=series).due
+    assert generations(old, ONE, delivered(1), series=series).is_due
+    assert not generations(FIRST, ONE, delivered(1), series=series).is_due
 
 
 def test_grace_period_gets_an_end_if_the_status_has_none() -> None:
     status = IN_GRACE.model_copy(update={"previous_delete_at": None})
-    recovered = generations(status, ONE, TWO, delivered(2)).recovered()
+    recovered = generations(status, ONE, TWO, delivered(2)).with_recovered_status()
     assert recovered.status.previous_delete_at == NOW + SERIES.schedule.grace_period
 
 
@@ -475,7 +475,7 @@ def test_due_password_rotation_delays_a_new_credential_only_for_a_limited_time()
     login = replace(LOGIN, password=PasswordState.DUE)
     for age, is_created in ((0, False), (86400, True)):
         state = seen(OFFERED, ONE, VALUES[0], aged(VALUES[1], age), delivered(1))
-        decision = decide_credentials(replace(SERIES, declared=2), FIRST, login, REPORTING, state)
+        decision = decide_credentials(replace(SERIES, spec_generation=2), FIRST, login, REPORTING, state)
         assert ((WriteOperation.CREATE, "credential-v2") in writes(decision)) is is_created
 
 

@@ -116,7 +116,7 @@ def check_random_events(seeds: range) -> None:
         story.settle()
         ((number, child),) = story.credentials.items()
         assert (story.works(child), child.status.id) == (True, story.delivered)
-        assert story.status.generation == number >= story.series.declared
+        assert story.status.generation == number >= story.series.spec_generation
         assert len(story.live.children) == 4, "login, secret, credential and the delivered Secret"
 
 

@@ -91,7 +91,7 @@ def expect(
     """Asserts the verdict, the writes and the requeue. Returns the message."""
     verdict = decision.verdict
     assert (verdict.type, verdict.status, verdict.reason) == ("ProjectReady", reason == "ProjectProvisioned", reason)
-    assert tuple((write.act, write.name) for write in decision.writes) == writes
+    assert tuple((write.operation, write.name) for write in decision.writes) == writes
     assert verdict.requeue_after == requeue_after
     assert verdict.message
     if not verdict.status:
@@ -420,7 +420,7 @@ def removal(project: Child | None = None, probe: Child | None = None, *, gone: b
 
 
 def does(removing: RemovalDecision) -> tuple[tuple[WriteOperation, str], ...]:
-    return tuple((write.act, write.name) for write in removing.writes)
+    return tuple((write.operation, write.name) for write in removing.writes)
 
 
 DETACHED = {**manifests.project(project_manifests(ORDER, plane()), "billing")}
@@ -450,7 +450,7 @@ def test_deletion_begins_with_a_probe_that_checks_whether_keystone_answers() -> 
 
 def test_removal_waits_for_a_terminating_child_and_ends_when_none_is_left() -> None:
     going = removal(managed(*LATCHED, deleting=True))
-    assert (does(going), len(going.left), going.linger) == ((), 1, True)
+    assert (does(going), len(going.remaining), going.linger) == ((), 1, True)
     assert removal() == RemovalDecision()
 
 
@@ -470,7 +470,7 @@ def test_terminating_child_gets_the_planes_current_credentials_reference() -> No
     ):
         (change,) = found.writes
         of = asked if change.name == PROBE else project
-        assert change.act is WriteOperation.PATCH
+        assert change.operation is WriteOperation.PATCH
         assert change.body == {"spec": {"cloudCredentialsRef": {**of.spec["cloudCredentialsRef"], **ref}}}
     assert does(removal(project, gone=True)) == (), "there is nothing to log in with"
 
@@ -496,7 +496,7 @@ def test_removal_waits_briefly_for_a_project_that_korc_is_creating() -> None:
     creating = condition("Progressing", "True", "Progressing", "creating")
     for conditions in ((), (creating,)):
         found = removal(managed(*conditions, age=timedelta(seconds=5)))
-        assert (does(found), len(found.left)) == ((), 1)
+        assert (does(found), len(found.remaining)) == ((), 1)
         assert does(removal(managed(*conditions, age=timedelta(seconds=31)))) == (APPLY_PROBE,)
 
 
@@ -513,12 +513,12 @@ def test_probe_decides_whether_a_project_without_an_id_is_deleted_or_detached(
     assert asked.body["spec"] == manifests.probe(project_manifests(ORDER, plane()), "billing")["spec"]
     for unknown in (probe(*WORKING), probe(*ABSENT, deleting=True)):
         assert does(removal(project, unknown)) == ()
-        assert removal(project, unknown).left
+        assert removal(project, unknown).remaining
     assert does(removal(project, probe(*ABSENT, age=timedelta(minutes=4)))) == (DROP_PROBE,)
     assert does(removal(project, probe(*ABSENT, age=timedelta(minutes=2)))) == (DELETE, DROP_PROBE)
     strangers = removal(project, probe(AVAILABLE, age=timedelta(minutes=2)))
     assert does(strangers) == (DETACH,)
-    assert "will be kept" in strangers.left[0]
+    assert "will be kept" in strangers.remaining[0]
     (write,) = strangers.writes
     nobodys = write.body["spec"]["cloudCredentialsRef"]
     assert nobodys != plane().managed_cred_ref, "K-ORC, which any write wakes, must not find the stranger's"
@@ -532,5 +532,5 @@ def test_probe_for_another_name_does_not_permit_deleting_a_project_without_an_id
     project = managed(*LATCHED)
     for left in (probe(*ABSENT, name="older"), probe(AVAILABLE, name="older"), probe(*WORKING, name="older")):
         assert does(removal(project, left)) == (DROP_PROBE,)
-        assert removal(project, left).left
+        assert removal(project, left).remaining
     assert does(removal(project, probe(*ABSENT, name="older", deleting=True))) == ()

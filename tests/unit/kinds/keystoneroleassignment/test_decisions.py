@@ -56,10 +56,10 @@ from workflows.reconcile.verdict import not_ready
 
 THEIRS = project_manifests(order("theirs"), PLANE)
 MEMBER = membership.Membership("ann", KeystoneUserStatus(), THEIRS, KeystoneProjectStatus(), THEIRS)
-REQUEST = RoleRequest(order=ORDER, role="member", children=CHILDREN, member=MEMBER, duplicate=None)
+REQUEST = RoleRequest(order=ORDER, role="member", children=CHILDREN, membership=MEMBER, duplicate=None)
 ROLE = live(manifests.role(CHILDREN, "member"))
-USER = with_spec(live(REQUEST.joined["userID"]), managementPolicy="managed")
-PROJECT = with_spec(live(REQUEST.joined["projectID"]), managementPolicy="managed")
+USER = with_spec(live(REQUEST.referenced_children["userID"]), managementPolicy="managed")
+PROJECT = with_spec(live(REQUEST.referenced_children["projectID"]), managementPolicy="managed")
 ASSIGNMENT = found(live(REQUEST.assignment), roleID=ID, userID=ID, projectID=ID)
 GRANT = Grant(ID, ID, ID)
 GROUP = group.group_of({"group": {"name": "devs"}}, PLANE)
@@ -120,10 +120,10 @@ def test_former_project_is_searched_only_for_the_same_role_and_actor() -> None:
 
 def test_removal_of_an_unclaimed_assignment_waits_for_ids_that_can_still_come() -> None:
     pending = unreported(ASSIGNMENT), unreported(ROLE), USER
-    assert before_removal(*pending, PROJECT).left
-    assert not before_removal(*pending, PROJECT, lease()).left
-    assert not before_removal(*pending).left
-    assert not before_removal(*pending, unreported(PROJECT, ABSENT)).left
+    assert before_removal(*pending, PROJECT).remaining
+    assert not before_removal(*pending, PROJECT, lease()).remaining
+    assert not before_removal(*pending).remaining
+    assert not before_removal(*pending, unreported(PROJECT, ABSENT)).remaining
 
 
 def test_grant_is_left_only_to_a_live_assignment_of_the_same_grant() -> None:
@@ -175,7 +175,7 @@ def test_last_role_has_a_successor_only_in_a_live_duplicate_on_the_same_plane() 
 def test_referenced_order_must_be_ready_on_the_same_plane() -> None:
     def is_usable(status: str = "True", reason: str = "", *, by_name: bool = False, **more: Any) -> bool:
         project = sibling("atlas", conditions=[{"type": "ProjectReady", "status": status, "reason": reason}], **more)
-        return membership.check_reference("Ready", inputs(), "project", "atlas", [project], by_name=by_name) is None
+        return membership.check_reference("Ready", inputs(), "project", "atlas", [project], needs_name=by_name) is None
 
     assert is_usable()
     assert is_usable("False", findings.CHANGED)
@@ -208,7 +208,7 @@ def test_order_that_has_lost_the_claim_detaches_its_assignment_and_does_not_revo
 def test_only_a_groups_role_on_an_existing_project_is_probed_and_only_once_its_claim_was_read() -> None:
     children = CHILDREN._replace(plane=allowing(allowedProjects=[{"name": "atlas", "domainName": "Default", "id": ID}]))
     of_user = replace(REQUEST, children=children)
-    of_group = replace(of_user, member=membership.GroupMembership(GROUP, KeystoneProjectStatus(), THEIRS))
+    of_group = replace(of_user, membership=membership.GroupMembership(GROUP, KeystoneProjectStatus(), THEIRS))
     domain = found(live(manifests.domain(CHILDREN, GROUP)), name="Default")
     joined = ROLE, live(imported_project(THEIRS, ID))
     with_group = *joined, domain, found(live(manifests.group(CHILDREN, GROUP)), name="devs")
@@ -255,7 +255,7 @@ def test_outdated_claim_is_released_and_a_foreign_assignment_gets_none() -> None
 
 
 def test_groups_role_is_inspected_only_if_the_order_had_lost_its_claim() -> None:
-    request = replace(REQUEST, member=membership.GroupMembership(GROUP, KeystoneProjectStatus(), THEIRS))
+    request = replace(REQUEST, membership=membership.GroupMembership(GROUP, KeystoneProjectStatus(), THEIRS))
     assignment = found(live(request.assignment), roleID=ID, groupID=ID, projectID=ID)
     (inspection,) = request_inspection(assignment)
     assert inspection in decide(request, seen(ROLE, PROJECT, assignment)).writes
@@ -279,12 +279,12 @@ def test_unready_project_stays_in_a_users_secret_but_makes_the_delivery_unready(
     for status in ("True", "False"):
         project = sibling("atlas", projectName="atlas", conditions=[{"type": "ProjectReady", "status": status}])
         scope = project_scope(inputs(), "atlas", {"project": [project], "role": [sibling("member", roleID=ID)]})
-        assert replace(scope, refused=None) == ProjectScope("atlas")
-        assert (scope.refused is None) is (status == "True")
+        assert replace(scope, rejection=None) == ProjectScope("atlas")
+        assert (scope.rejection is None) is (status == "True")
 
 
 def test_lost_claim_is_taken_again_while_a_groups_role_is_being_revoked() -> None:
-    request = replace(REQUEST, member=membership.GroupMembership(GROUP, KeystoneProjectStatus(), THEIRS))
+    request = replace(REQUEST, membership=membership.GroupMembership(GROUP, KeystoneProjectStatus(), THEIRS))
     record = annotated(
         imported(KORC_ROLE, "assignment-probe"), {REVOKES: json.dumps(request.assignment["spec"]["resource"])}
     )

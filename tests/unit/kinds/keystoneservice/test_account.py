@@ -49,7 +49,7 @@ def decide_on(
     """If K-ORC has just reported on the user, the import by id that precedes a write is answered at once."""
     decision = decide_account(live.reg, user, status, live.seen, swept)
     probe = next((each.body for each in decision.writes if "id" in each.body.get("spec", {}).get("import", {})), None)
-    if probe is None or not was_just_fetched(live.reg.children.own(KORC_USER, "user", live.seen), live.seen.now):
+    if probe is None or not was_just_fetched(live.reg.children.find_owned(KORC_USER, "user", live.seen), live.seen.now):
         return decision
     live.put(probe, AVAILABLE, id_=probe["spec"]["import"]["id"], resource={"enabled": True})
     decision = decide_account(live.reg, user, status, live.seen, swept)
@@ -274,7 +274,7 @@ def test_project_and_user_claims_have_different_labels() -> None:
         ("user", manifests.user_claim(live.reg, CREATED)),
     ):
         # Claims are taken in sequence. Otherwise two competing orders could get one each.
-        (claim,) = [write for write in decide_on(live).writes if write.act is WriteOperation.CLAIM]
+        (claim,) = [write for write in decide_on(live).writes if write.operation is WriteOperation.CLAIM]
         assert (claim.body["metadata"]["labels"]["c5c3.io/claims"], claim.name) == (kind, name)
         live.claims[name] = live.me
 
@@ -295,7 +295,7 @@ def test_password_created_before_adopt_was_set_is_rewritten_with_the_adoption_an
     adopting = account(create=True, adopt=True)
     live.claims[manifests.user_claim(live.reg, adopting)] = live.me
     (write,) = decide_on(live, adopting).writes
-    assert (write.act, write.exact) == (WriteOperation.APPLY, True)
+    assert (write.operation, write.if_unchanged) == (WriteOperation.APPLY, True)
     assert write.body["metadata"]["annotations"] == {MAYBE_RECORDED: "true"}
 
 
@@ -418,7 +418,7 @@ def test_emptied_generation_annotation_rotates_the_password_exactly_once() -> No
     put_secret(live, 2)
     flip = decide_on(live)
     expect(flip, "WaitingForServiceAccounts", (WriteOperation.APPLY, USER))
-    assert flip.writes[0].exact, "a nudge that came meanwhile must not be written over"
+    assert flip.writes[0].if_unchanged, "a nudge that came meanwhile must not be written over"
     body = flip.writes[0].body
     assert body["spec"]["resource"]["passwordRef"] == secret(2)[1]
     assert body["metadata"]["annotations"] == {GENERATION: "2", "c5c3.io/keystone-id": USER_ID}
@@ -511,7 +511,7 @@ def test_password_emptied_before_it_was_applied_is_refilled() -> None:
     put_user(live, WORKING, applied=None, id_="")
     put_secret(live, 1, data={"password": ""})
     expect(decide_on(live), "WaitingForServiceAccounts", (WriteOperation.APPLY, secret(1)))
-    assert decide_on(live).writes[0].exact, "nobody's password is written over"
+    assert decide_on(live).writes[0].if_unchanged, "nobody's password is written over"
 
 
 @pytest.mark.parametrize("roles", [(), ("reader", "Member")])

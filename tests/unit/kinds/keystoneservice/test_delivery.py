@@ -36,7 +36,7 @@ clouds:
 
 
 def clouds_yaml(reg, account, password):
-    return delivery.source_secret_values(reg, account, Cloud.of(reg.plane), password)["clouds.yaml"].encode()
+    return delivery.source_secret_values(reg, account, Cloud.from_plane(reg.plane), password)["clouds.yaml"].encode()
 
 
 def over(**spec: object) -> ControlPlane:
@@ -176,7 +176,9 @@ def test_endpoint_type_in_clouds_yaml_follows_the_planes_keystone(keystone: dict
 def test_source_secret_has_every_login_field() -> None:
     body = delivery.source_secret(registration())
     assert (body["kind"], body["metadata"]["name"], body["metadata"]["namespace"]) == (SECRET, f"{P}source", "team-a")
-    assert delivery.source_secret_values(registration(), account(), Cloud.of(registration().plane), PASSWORD) == {
+    assert delivery.source_secret_values(
+        registration(), account(), Cloud.from_plane(registration().plane), PASSWORD
+    ) == {
         "password": PASSWORD,
         "username": "images",
         "project_name": "service",

@@ -53,10 +53,10 @@ CONSUMER = "images-credentials"
 def house() -> House:
     """Three KeystoneServices, one of them in another namespace, and a project of the first one's name; all known."""
     house = House()
-    house.handler(KEYSTONE_SERVICE).listed([order("images"), order("volumes"), order("images", "team-b")])
-    house.handler(KEYSTONE_PROJECT).listed([order("images")])
+    house.handler(KEYSTONE_SERVICE).on_list_page([order("images"), order("volumes"), order("images", "team-b")])
+    house.handler(KEYSTONE_PROJECT).on_list_page([order("images")])
     for kind in (*KORC, *DELIVERY, SECRET, CONTROL_PLANE):
-        house.handler(kind).listed([])
+        house.handler(kind).on_list_page([])
     house.changed()
     return house
 
@@ -165,7 +165,7 @@ def test_delivery_object_signals_its_controlling_order_in_the_same_namespace(hou
     assert house.changed() == {service()}, "of whatever version it is"
     handler.on_event("MODIFIED", said(kind, owned("backup", "volumes"), "True"))
     assert house.changed() == {service(), service("volumes")}
-    handler.listed([])
+    handler.on_list_page([])
     assert house.changed() == {service("volumes")}
     for other in ({"controller": False}, {"kind": "KeystoneProject"}, {"apiVersion": "example.com/v1"},
                   {"apiVersion": "c5c3.io"}):  # fmt: skip
@@ -201,9 +201,9 @@ def test_delivered_secret_signals_the_existing_keystoneservice_of_its_name(house
 @pytest.mark.row("S21", "A20")
 def test_loss_of_a_delivered_secret_is_noticed_even_if_it_was_listed_before_its_order() -> None:
     house = House()
-    house.handler(SECRET).listed([secret(CONSUMER), secret("volumes-credentials")])
-    house.handler(KEYSTONE_SERVICE).listed([order("images")])
-    house.handler(SECRET).listed([secret("volumes-credentials")])
+    house.handler(SECRET).on_list_page([secret(CONSUMER), secret("volumes-credentials")])
+    house.handler(KEYSTONE_SERVICE).on_list_page([order("images")])
+    house.handler(SECRET).on_list_page([secret("volumes-credentials")])
     assert house.changed() == {service()}
 
 
@@ -212,12 +212,12 @@ def test_unrelated_secret_is_not_kept_in_memory(house: House) -> None:
     handler = house.handler(SECRET)
     for version in range(3):
         handler.on_event("MODIFIED", secret("theirs", version=str(version)))
-    handler.listed([secret("theirs", version="4")])
-    assert handler.remembered == 0
+    handler.on_list_page([secret("theirs", version="4")])
+    assert handler.snapshot_count == 0
     handler.on_event("MODIFIED", secret("theirs", of=service(), version="5"))
     handler.on_event("MODIFIED", secret("theirs", version="6"))
     assert house.changed() == {service()}, "it is no more what it was made as"
-    assert handler.remembered == 0
+    assert handler.snapshot_count == 0
 
 
 @pytest.mark.row("S21")
@@ -280,7 +280,7 @@ def test_new_keystone_id_of_a_child_is_always_relevant(house: House, kind: Kind,
     assert not irrelevant_when_ready(house, kind, "MODIFIED", known("")), "what vanished, and is not made anew yet"
     house.handler(kind).on_event("MODIFIED", known("2"))
     house.changed()
-    house.handler(kind).listed([known("3")])
+    house.handler(kind).on_list_page([known("3")])
     assert house.changed() == {service()}
     assert not house.irrelevant_when_ready[-1], "while nobody listened"
 
@@ -332,9 +332,9 @@ def test_deleted_import_is_relevant_but_a_deleted_probe_is_not(house: House, kin
         )
         house.handler(kind).on_event("ADDED", found)
         assert irrelevant_when_ready(house, kind, "DELETED", found) is expected
-    house.handler(kind).listed([with_condition({**part("import", of=service())}, "Available", "True")])
+    house.handler(kind).on_list_page([with_condition({**part("import", of=service())}, "Available", "True")])
     house.changed()
-    house.handler(kind).listed([])
+    house.handler(kind).on_list_page([])
     assert house.changed() == {service()}
     assert not house.irrelevant_when_ready[-1], "what vanished unheard"
 
@@ -410,7 +410,7 @@ def test_malformed_object_does_not_hide_events_of_other_objects(house: House, ki
     """A duration may have any number of leading zeros."""
     odd = {**part("odd", of=service("nobody"), namespace="team-a"), "spec": spec}
     mine = part("mine", of=service(), namespace="team-a")
-    house.handler(kind).listed([odd, with_condition(mine, "Ready", "False")])
+    house.handler(kind).on_list_page([odd, with_condition(mine, "Ready", "False")])
     assert service() in house.changed()
     house.handler(kind).on_event("MODIFIED", with_condition(odd, "Ready", "False"))
 

@@ -64,24 +64,24 @@ def test_a_refusal_names_the_plane_the_namespace_and_the_field() -> None:
 def test_gate_refusal_is_reported_on_catalog_and_account_only_if_they_are_in_the_spec() -> None:
     gate = shared.check_admin_credential(plane(ready=False))
     assert gate is not None
-    both = KIND.refused(BOTH, gate)
+    both = KIND.rejection_verdicts(BOTH, gate)
     assert [(v.type, v.status, v.reason, v.requeue_after) for v in both] == [
         ("CatalogReady", False, "WaitingForAdminCredential", 10),
         ("AccountReady", False, "WaitingForAdminCredential", 10),
     ]
-    one = KIND.refused({"account": BOTH["account"]}, gate)
+    one = KIND.rejection_verdicts({"account": BOTH["account"]}, gate)
     assert [(v.type, v.status, v.reason) for v in one] == [
         ("CatalogReady", True, "CatalogNotDeclared"),
         ("AccountReady", False, "WaitingForAdminCredential"),
     ]
-    assert KIND.undeclared(BOTH).fields == {}
-    assert KIND.undeclared({"account": BOTH["account"]}).fields == {"catalog": None}
+    assert KIND.undeclared_outcome(BOTH).fields == {}
+    assert KIND.undeclared_outcome({"account": BOTH["account"]}).fields == {"catalog": None}
 
 
 def test_name_too_long_for_a_label_is_reported_as_an_error_of_both_catalog_and_account() -> None:
     gate = shared.check_order_name(order("x" * 64))
     assert gate is not None
-    assert [v.reason for v in KIND.refused(BOTH, gate)] == ["CatalogError", "ServiceAccountError"]
+    assert [v.reason for v in KIND.rejection_verdicts(BOTH, gate)] == ["CatalogError", "ServiceAccountError"]
     assert shared.check_order_name(order("x" * 63)) is None
 
 

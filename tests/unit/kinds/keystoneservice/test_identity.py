@@ -134,7 +134,7 @@ def test_changed_service_is_deleted_along_with_its_endpoints() -> None:
         assert decision.verdict.reason == "WaitingForCatalog"
         assert "service 'images' of type 'image'" in decision.verdict.message
         assert {(act, name) for act, _, name in does(decision)} == {(WriteOperation.DELETE, f"{P}endpoint-public")}
-        assert any(f"{P}service to be deleted" in each for each in swept.left)
+        assert any(f"{P}service to be deleted" in each for each in swept.remaining)
         assert decision.fields["catalog"]["serviceID"] == ""
 
 

@@ -263,7 +263,7 @@ def test_claims_are_equal_exactly_for_names_that_keystone_considers_equal() -> N
         "Keystone has both"
     )
     assert (
-        manifests.catalog_manifests(one, catalog()).claim == manifests.catalog_manifests(other, named).folded_claim
+        manifests.catalog_manifests(one, catalog()).claim == manifests.catalog_manifests(other, named).legacy_claim
     ), "as it was called"
     assert (
         manifests.catalog_manifests(one, catalog()).claim
@@ -282,7 +282,7 @@ def block(kind: Kind) -> str:
 def is_child(name: str) -> bool:
     """The name check that a sweep applies to labelled objects."""
     marks = manifests.marks(order(), "uid")
-    return any(marks.sweeps(kind, Meta(name=name, labels=marks.labels)) for kind in (KORC_USER, EXTERNAL_SECRET))
+    return any(marks.may_sweep(kind, Meta(name=name, labels=marks.labels)) for kind in (KORC_USER, EXTERNAL_SECRET))
 
 
 def names(*blocks: Any) -> set[str]:

@@ -91,7 +91,7 @@ def test_endpoint_is_written_only_for_the_orders_own_named_service() -> None:
 
 def test_endpoint_is_probed_before_korc_could_adopt_it() -> None:
     probing = [(WriteOperation.CREATE, "region-ep-public-search-probe")]
-    assert endpoint_writes(probes_new=True) == endpoint_writes(PLAIN) == probing
+    assert endpoint_writes(probe_new_endpoints=True) == endpoint_writes(PLAIN) == probing
     assert endpoint_writes(PLAIN, adopt=True) == [(WriteOperation.CREATE, "endpoint-public-probe")]
     edited = declaring(PLAIN, url="https://old")
     assert endpoints.could_adopt(PLAIN_BODY, seen(unreported(edited)))
@@ -123,7 +123,7 @@ def test_plain_endpoint_is_deleted_only_once_another_has_replaced_it() -> None:
 
 def test_catalog_entry_deletes_only_its_own_probes_and_the_endpoints_of_its_service() -> None:
     def touches(child: Child) -> bool:
-        order = catalog_entry.EntryOrder(ref=ORDER, entry=ENTRY, exclusive=None)
+        order = catalog_entry.EntryOrder(ref=ORDER, entry=ENTRY, exclusive_type=None)
         return any(
             write.name.startswith(child.metadata.name)
             for write in catalog_entry.decide(order, seen(SERVICE, child)).writes
@@ -138,7 +138,7 @@ def test_catalog_entry_deletes_only_its_own_probes_and_the_endpoints_of_its_serv
 
 
 def test_service_type_is_claimed_only_after_its_probe_has_found_nothing() -> None:
-    type_ = service_type.ServiceType(children=CHILDREN, declared="dns", names=("dns",))
+    type_ = service_type.ServiceType(children=CHILDREN, type="dns", names=("dns",))
     (probe,) = created(service_type.claim_service_type(ORDER, type_, seen()))
     proof = live(type_.proof)
     assert writes(service_type.claim_service_type(ORDER, type_, seen(unreported(probe, ABSENT), proof))) == [
@@ -197,7 +197,9 @@ def test_children_that_no_spec_would_create_are_not_swept() -> None:
 def test_unknown_child_is_swept_only_with_an_own_resource_that_it_refers_to() -> None:
     def is_kept(project: Child) -> bool:
         unknown = managed(KORC_ROLE_ASSIGNMENT, "extra", projectRef=project.metadata.name)
-        return unknown.metadata.name in sweep.unknown_to_keep(MARKS, seen(unknown, project), lambda _: False, ())
+        return unknown.metadata.name in sweep.unknown_children_to_keep(
+            MARKS, seen(unknown, project), lambda _: False, ()
+        )
 
     assert not is_kept(managed(KORC_PROJECT, "project"))
     assert is_kept(foreign(managed(KORC_PROJECT, "project")))
@@ -291,7 +293,7 @@ def test_lost_region_is_noticed_although_all_endpoints_exist() -> None:
 
 
 def test_reserved_service_name_is_rejected_only_for_a_new_service() -> None:
-    order = catalog_entry.EntryOrder(ref=ORDER, entry=replace(ENTRY, name="keystone"), exclusive=None)
+    order = catalog_entry.EntryOrder(ref=ORDER, entry=replace(ENTRY, name="keystone"), exclusive_type=None)
     assert "reserves" in catalog_entry.decide(order, seen()).verdict.message
     assert "reserves" not in catalog_entry.decide(order, seen(live(order.entry.service))).verdict.message
 

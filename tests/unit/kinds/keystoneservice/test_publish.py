@@ -130,7 +130,7 @@ def test_push_secret_stuck_on_a_deleted_source_is_recreated() -> None:
     put_source(live)
     decision = decide_on(live)
     assert "source secret deleted" in waits(decision, (WriteOperation.DELETE, PUSH))
-    assert decision.writes[0].exact, "one that has pushed since has a key in OpenBao, which would go along"
+    assert decision.writes[0].if_unchanged, "one that has pushed since has a key in OpenBao, which would go along"
     put_push(live, gone, deleting=True)
     waits(decide_on(live))
     live.drop(delivery.push_secret(live.reg, ONE))
@@ -359,7 +359,7 @@ def test_explicit_annotations_are_not_deferred_after_an_upgrade_and_are_awaited_
     live = Live()
     put_delivery(live)
     inherited = InheritedMetadata(labels={"team": "a"})
-    live.reg = replace(live.reg, inherited=inherited, explicit=SecretMetadata(annotations={"note": "{{ x }}"}))
+    live.reg = replace(live.reg, inherited=inherited, explicit_metadata=SecretMetadata(annotations={"note": "{{ x }}"}))
     source = InheritedMetadata(annotations={DEFERRED: inherited.digest}).onto(decide_on(live).writes[0].body)
     live.put(source, data=content().source)
     (write,) = decide_on(live).writes

@@ -70,7 +70,7 @@ def test_dependents_are_deleted_first_and_managed_children_before_probes(gone: b
     names = [name for _, _, name in does(found)]
     for what in ("service", "project", "user"):
         assert names.index(f"{P}{what}") < names.index(f"{P}{what}-probe")
-    assert len(names) == len(all_children().children) == len(found.left)
+    assert len(names) == len(all_children().children) == len(found.remaining)
     assert found.linger
     if gone:  # K-ORC has no credentials any more; External Secrets may have its store
         without = all_children()
@@ -107,7 +107,7 @@ def test_child_without_an_id_is_deleted_or_detached_according_to_its_probe(kind:
     probe = next(b for b in everything(live.reg, FULL) if b["metadata"]["name"] == f"{name}-probe")
     live.drop(probe)
     (asked,) = [write for write in removal(live).writes if write.name in (name, f"{name}-probe")]
-    assert (asked.act, asked.name) == (WriteOperation.CREATE, f"{name}-probe")
+    assert (asked.operation, asked.name) == (WriteOperation.CREATE, f"{name}-probe")
     assert asked.body["spec"] == probe["spec"], "the probe asks for what the child would have become"
     assert asked.body["metadata"]["labels"] == manifests.labels(live.reg.ref)
     # The probe runs even if the block is no longer declared, and is not swept until it has a result.
@@ -117,12 +117,12 @@ def test_child_without_an_id_is_deleted_or_detached_according_to_its_probe(kind:
         swept(live, None if kind == "Service" else ENTRY, USER if kind == "Service" else None),
     ):
         assert [write for write in found.writes if write.name in (name, f"{name}-probe")] == []
-        assert any(f"{name} to be deleted" in left for left in found.left)
+        assert any(f"{name} to be deleted" in left for left in found.remaining)
     live.put(probe, *ABSENT, age=timedelta(minutes=1))
-    acts = [(write.act, write.name) for write in removal(live).writes if write.name in (name, f"{name}-probe")]
+    acts = [(write.operation, write.name) for write in removal(live).writes if write.name in (name, f"{name}-probe")]
     assert acts == [(WriteOperation.DELETE, name), (WriteOperation.DELETE, f"{name}-probe")]
     live.put(probe, *DONE, age=timedelta(minutes=1))
-    acts = [(write.act, write.name) for write in removal(live).writes if write.name in (name, f"{name}-probe")]
+    acts = [(write.operation, write.name) for write in removal(live).writes if write.name in (name, f"{name}-probe")]
     assert acts == [(WriteOperation.DETACH, name)]
 
 
@@ -154,11 +154,11 @@ def test_child_without_korcs_finalizer_is_deleted_only_after_korc_has_set_it_aga
     name, id_ = body["metadata"]["name"], "" if kind == "RoleAssignment" else "x"
 
     def acts(*, gone: bool = False) -> list[WriteOperation]:
-        return [write.act for write in removal(live, gone=gone).writes if write.name == name]
+        return [write.operation for write in removal(live, gone=gone).writes if write.name == name]
 
     live.put(body, *DONE, id_=id_, finalizers=())
     assert acts() == [WriteOperation.UNLATCH]
-    assert any(f"{name} to be deleted" in left for left in removal(live).left)
+    assert any(f"{name} to be deleted" in left for left in removal(live).remaining)
     if id_:
         assert acts(gone=True) == [WriteOperation.DELETE], "nobody is there who could take it back"
     live.put(body, AVAILABLE, id_=id_, finalizers=())
@@ -174,7 +174,7 @@ def test_child_that_points_at_a_foreign_resource_is_detached_first(deleting: boo
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=(), recorded=False)
     seen = replace(live.seen, ids={KORC_PROJECT: "y"})
     found = decide_removal(sweep.ALL, manifests.marks(live.reg.ref, live.reg.uid), plane(), seen)
-    assert next(write.act for write in found.writes if write.name == name) is WriteOperation.DETACH
+    assert next(write.operation for write in found.writes if write.name == name) is WriteOperation.DETACH
 
 
 def set_by(live: Live, kind: str, name: str, manager: str) -> None:
@@ -193,7 +193,9 @@ def test_finalizers_set_by_a_restore_are_removed_before_the_deletion() -> None:
 
     def first(**more: Any) -> list[tuple[WriteOperation, dict[str, object]]]:
         return [
-            (write.act, write.body.get("metadata", {})) for write in removal(live, **more).writes if write.name == name
+            (write.operation, write.body.get("metadata", {}))
+            for write in removal(live, **more).writes
+            if write.name == name
         ]
 
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=guards)
@@ -212,7 +214,7 @@ def test_terminating_child_with_a_restored_finalizer_names_who_set_it() -> None:
     set_by(live, KORC_PROJECT, name, "velero-server")
     found = removal(live)
     assert not [write for write in found.writes if write.name == name]
-    (left,) = [each for each in found.left if f"{name} to be removed" in each]
+    (left,) = [each for each in found.remaining if f"{name} to be removed" in each]
     assert "velero-server has set the finalizer openstack.k-orc.cloud/project" in left
 
 
@@ -222,7 +224,7 @@ def test_remaining_children_are_reported_with_what_holds_them() -> None:
     live.put(manifests.catalog_manifests(live.reg, ENTRY).service, words, id_="s", deleting=True)
     push = delivery.push_secret(live.reg, "0" * 64)
     live.put(push, deleting=True, finalizers=("pushsecret.externalsecrets.io/finalizer",))
-    left = removal(live).left
+    left = removal(live).remaining
     assert any("Service" in each and "K-ORC: Waiting for finalizer" in each for each in left)
     (said,) = [each for each in left if each.startswith("PushSecret")]
     assert "finalizers: pushsecret.externalsecrets.io/finalizer" in said
@@ -256,7 +258,7 @@ def test_push_secret_is_detached_only_if_its_store_is_confirmed_gone() -> None:
     def acts(live: Live, *lost: str) -> list[WriteOperation]:
         marks = manifests.marks(live.reg.ref, live.reg.uid)
         found = decide_removal(sweep.ALL, marks, plane(), stranded(live, lost))
-        assert any(message in left for left in found.left), "someone can see why"
+        assert any(message in left for left in found.remaining), "someone can see why"
         return [act for act, kind, _ in does(found) if kind == "PushSecret"]
 
     assert acts(pushed(seconds=3600, message=message)) == []

@@ -44,7 +44,7 @@ from workflows.keystoneapplicationcredential.decide import password_state
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.accounts import rotation
 from workflows.keystoneservice.accounts.account import decide_account
-from workflows.keystoneservice.accounts.password import wanted_password
+from workflows.keystoneservice.accounts.password import desired_password
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.kind import live_credential
 from workflows.keystoneuser import decide as user_order
@@ -67,8 +67,8 @@ FETCH = synced(delivery.external_secret(SERVICE, "0" * 64, "1-a"))
 
 
 def wanted(*children: Child, sweeping: bool = False) -> int:
-    return wanted_password(
-        SERVICE, account(), AccountStatus(), seen(REQUESTED, PASSWORD, *children), sweeping=sweeping
+    return desired_password(
+        SERVICE, account(), AccountStatus(), seen(REQUESTED, PASSWORD, *children), is_sweeping=sweeping
     ).generation
 
 
@@ -132,7 +132,9 @@ def test_old_password_counts_as_current_only_after_minutes_of_rejections() -> No
 def test_older_passwords_count_as_revoked_only_once_the_account_is_ready_without_credentials() -> None:
     def revoked(ready: str, **more: Any) -> int:
         conditions = [{"type": "CatalogReady", "status": "True"}, {"type": "AccountReady", "status": ready}]
-        return live_credential({}, {"account": {"passwordGeneration": 2, **more}, "conditions": conditions}).revoked
+        return live_credential(
+            {}, {"account": {"passwordGeneration": 2, **more}, "conditions": conditions}
+        ).revoked_generation
 
     assert revoked("True") == 1
     assert revoked("False") == revoked("True", applicationCredential={}) == 0
@@ -197,7 +199,7 @@ def test_failing_trial_fetch_repeats_only_the_orders_own_push() -> None:
     push = live(delivery.push_secret(SERVICE, "0" * 64))
     for pushed, expected in ((push, True), (foreign(push), False)):
         state = seen(REQUESTED, PASSWORD, DELIVERED, failing, pushed)
-        trial = wanted_password(SERVICE, account(), AccountStatus(), state, sweeping=False).preflight
+        trial = desired_password(SERVICE, account(), AccountStatus(), state, is_sweeping=False).preflight
         assert any(write.key == key(push) for write in trial.writes) is expected
 
 
@@ -212,8 +214,8 @@ def test_paused_user_is_not_rotated_on_schedule() -> None:
     children = user_order.UserOrder(given).children
     password = with_data(live(passwords.secret(children, 1)), {"password": "x"})
     user = found(live(user_manifests.user(children, "ann", 1)), appliedPasswordRef=password.metadata.name)
-    assert user_order.UserOrder(given).wanted(seen(user, password)).is_due
-    assert not user_order.UserOrder(paused).wanted(seen(user, password)).is_due
+    assert user_order.UserOrder(given).desired_user(seen(user, password)).is_due
+    assert not user_order.UserOrder(paused).desired_user(seen(user, password)).is_due
 
 
 def test_scheduled_generation_is_reported_together_with_the_write_to_the_user() -> None:
@@ -260,13 +262,17 @@ def test_leftover_push_secret_does_not_delay_a_rotation_if_backups_are_off() -> 
     order = user_order.UserOrder(inputs())
     content = dict.fromkeys(user_manifests.LAYOUT.keys, "x")
     direct = backup.Delivery(
-        layout=user_manifests.LAYOUT, inputs=order.inputs, children=order.children, content=content, backs_up=False
+        layout=user_manifests.LAYOUT,
+        inputs=order.inputs,
+        children=order.children,
+        content=content,
+        backup_enabled=False,
     )
     source, delivered = (with_data(live(body), content) for body in direct.objects)
-    delivered = with_meta(delivered, owner_references=direct.delivered["metadata"]["ownerReferences"])
+    delivered = with_meta(delivered, owner_references=direct.delivered_secret["metadata"]["ownerReferences"])
     assert (
         user_schedule.scheduled_rotation_delay(
-            "team-a", (), direct, "", USER, seen(source, delivered, live(direct.push()))
+            "team-a", (), direct, "", USER, seen(source, delivered, live(direct.push_secret()))
         )
         is None
     )

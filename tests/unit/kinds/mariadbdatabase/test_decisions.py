@@ -123,7 +123,7 @@ def test_generator_uses_the_openbao_of_the_planes_store() -> None:
         "namespace": "ns",
         "auth": {"kubernetes": {"mountPath": "kubernetes/x"}},
     }
-    bao = OpenBaoAddress.of(VaultProvider.model_validate(vault))
+    bao = OpenBaoAddress.from_provider(VaultProvider.model_validate(vault))
     want = ordered().model_copy(update={"bao": bao})
     spec = manifests.generator(want)["spec"]
     assert spec["path"] == f"database/mariadb/creds/{want.role_name}"
@@ -134,7 +134,7 @@ def test_generator_uses_the_openbao_of_the_planes_store() -> None:
         "role": "order-db",
         "serviceAccountRef": {"name": "order-db-creds"},
     }
-    assert OpenBaoAddress.of(VaultProvider()) == OpenBaoAddress()
+    assert OpenBaoAddress.from_provider(VaultProvider()) == OpenBaoAddress()
     assert OpenBaoAddress() == OpenBaoAddress(
         server="https://openbao.shared-services.svc:8200", mount="kubernetes/management"
     )
@@ -143,10 +143,10 @@ def test_generator_uses_the_openbao_of_the_planes_store() -> None:
 
 @pytest.mark.parametrize("login", [{}, {"namespace": ""}, {"namespace": "platform"}])
 def test_the_generator_logs_in_to_the_namespace_of_the_stores_login(login: Object) -> None:
-    bao = OpenBaoAddress.of(VaultProvider.model_validate({"namespace": "platform/db", "auth": login}))
+    bao = OpenBaoAddress.from_provider(VaultProvider.model_validate({"namespace": "platform/db", "auth": login}))
     provider = manifests.generator(ordered().model_copy(update={"bao": bao}))["spec"]["provider"]
     assert (provider["namespace"], provider["auth"].get("namespace")) == ("platform/db", login.get("namespace"))
-    assert OpenBaoAddress.of(VaultProvider.model_validate(provider)) == bao, (
+    assert OpenBaoAddress.from_provider(VaultProvider.model_validate(provider)) == bao, (
         "a teardown without a store reads the generator"
     )
 
@@ -226,7 +226,7 @@ def test_a_schema_is_claimed_by_statements_that_make_no_user() -> None:
 @pytest.mark.parametrize("ttl", [172800, "172800", "172800s", "48h", "48h0m0s", "2d"])
 def test_a_stored_role_compares_equal_whatever_unit_its_times_have(ttl: object) -> None:
     wanted = users.role("a", "ns")
-    assert users.same_role({**wanted, "default_ttl": ttl, "rollback_statements": []}, wanted)
+    assert users.is_same_role({**wanted, "default_ttl": ttl, "rollback_statements": []}, wanted)
 
 
 @pytest.mark.parametrize(
@@ -243,7 +243,7 @@ def test_a_stored_role_compares_equal_whatever_unit_its_times_have(ttl: object) 
 )
 def test_stored_role_with_any_changed_field_compares_unequal(change: Object) -> None:
     wanted = users.role("a", "ns")
-    assert not users.same_role({**wanted, **change}, wanted)
+    assert not users.is_same_role({**wanted, **change}, wanted)
 
 
 # -- gates -------------------------------------------------------------------------------------------------------------
@@ -269,7 +269,7 @@ def test_plane_without_dynamic_credentials_is_refused_on_both_conditions(spec: O
     assert gate is not None
     assert (gate.reason, gate.requeue_after) == (reasons.DYNAMIC_UNAVAILABLE, 600)
     assert word in gate.message
-    assert [(v.type, v.reason) for v in KIND.refused({}, gate)] == [
+    assert [(v.type, v.reason) for v in KIND.rejection_verdicts({}, gate)] == [
         ("DatabaseReady", gate.reason),
         ("DeliveryReady", gate.reason),
     ]
@@ -291,7 +291,7 @@ def test_plane_with_dynamic_credentials_passes_the_gate_once_onboarded() -> None
 def test_name_too_long_for_a_label_is_reported_as_invalid() -> None:
     gate = shared.check_order_name(order("a" * 64))
     assert gate is not None
-    assert [v.reason for v in KIND.refused({}, gate)] == ["DatabaseNameInvalid", "DeliveryError"]
+    assert [v.reason for v in KIND.rejection_verdicts({}, gate)] == ["DatabaseNameInvalid", "DeliveryError"]
 
 
 # -- provision ---------------------------------------------------------------------------------------------------------
@@ -365,7 +365,7 @@ def test_a_new_schema_is_claimed_and_another_orders_claim_is_a_collision() -> No
     scene = Scene(ordered())
     scene.server()
     (write,) = decide_on(scene).writes
-    assert (write.act, write.name) == (WriteOperation.CLAIM, manifests.claim(scene.want))
+    assert (write.operation, write.name) == (WriteOperation.CLAIM, manifests.claim(scene.want))
     scene.claims[write.name] = "MariaDBDatabase:team-b/other"
     decision = decide_on(scene)
     assert (decision.verdict.reason, decision.writes) == ("DatabaseCollision", ())
@@ -383,7 +383,7 @@ def test_the_client_certificate_is_waited_for_until_all_three_keys_are_there() -
     scene.server()
     scene.claims[manifests.claim(scene.want)] = scene.want.ref.workflow_id
     decision = decide_on(scene)
-    assert [(w.act, w.kind.kind) for w in decision.writes] == [
+    assert [(w.operation, w.kind.kind) for w in decision.writes] == [
         (WriteOperation.APPLY, "ServiceAccount"),
         (WriteOperation.APPLY, "Certificate"),
     ]
@@ -408,7 +408,7 @@ def test_edited_certificate_is_repaired_but_added_fields_are_ignored() -> None:
     scene.put(database_engine.certificate("openstack"), spec=spec)
     assert decide_on(scene).verdict.status
     scene.put(database_engine.certificate("openstack"), spec={**spec, "duration": "24h"})
-    assert [(w.act, w.kind.kind) for w in decide_on(scene).writes] == [(WriteOperation.APPLY, "Certificate")]
+    assert [(w.operation, w.kind.kind) for w in decide_on(scene).writes] == [(WriteOperation.APPLY, "Certificate")]
 
 
 def test_service_account_is_not_checked_once_a_credential_exists() -> None:
@@ -427,7 +427,7 @@ def credential(scene: Scene) -> Decision:
 def test_database_is_created_before_the_generator_and_each_wait_names_its_object() -> None:
     scene = Scene(ordered())
     decision = credential(scene)
-    assert [(w.act, w.kind.kind) for w in decision.writes] == [(WriteOperation.APPLY, "Database")]
+    assert [(w.operation, w.kind.kind) for w in decision.writes] == [(WriteOperation.APPLY, "Database")]
     scene.put(manifests.database(scene.want), {"conditions": [{"type": "Ready", "status": "False", "reason": "Failed", "message": "no"}]})  # noqa: E501  # fmt: skip
     decision = credential(scene)
     assert (decision.verdict.reason, decision.writes) == ("WaitingForDatabase", ())
@@ -435,7 +435,7 @@ def test_database_is_created_before_the_generator_and_each_wait_names_its_object
     scene.put(manifests.database(scene.want), READY)
     for kind in ("VaultDynamicSecret", "ExternalSecret"):
         decision = credential(scene)
-        assert [(w.act, w.kind.kind) for w in decision.writes] == [(WriteOperation.APPLY, kind)]
+        assert [(w.operation, w.kind.kind) for w in decision.writes] == [(WriteOperation.APPLY, kind)]
         assert decision.verdict.reason == "WaitingForCredentials"
         body = (
             manifests.generator(scene.want) if kind == "VaultDynamicSecret" else manifests.external_secret(scene.want)
@@ -490,7 +490,7 @@ def test_object_that_contains_all_wanted_fields_is_not_applied_again() -> None:
     assert credential(scene).writes == ()
     grown["spec"]["refreshInterval"] = "12h"
     scene.put(grown, READY)
-    assert [(write.act, write.kind.kind) for write in credential(scene).writes] == [
+    assert [(write.operation, write.kind.kind) for write in credential(scene).writes] == [
         (WriteOperation.APPLY, "ExternalSecret")
     ]
 
@@ -594,7 +594,7 @@ def test_database_address_is_internal_on_keystones_cluster_and_the_published_one
 def test_delivered_address_is_the_servers_write_endpoint(spec: Object, host: str, port: int) -> None:
     scene = Scene(ordered())
     scene.put(manifests.mariadb(scene.want), READY, spec=spec)
-    to = delivery.address(scene.want, scene.seen.of(manifests.mariadb(scene.want)))
+    to = delivery.address(scene.want, scene.seen.get(manifests.mariadb(scene.want)))
     assert to == Address(host=f"{host}.openstack.svc", port=port)
 
 
@@ -635,7 +635,7 @@ def test_missing_or_edited_secret_is_written_but_a_foreign_one_is_refused() -> N
     theirs = Child.model_validate(
         {"kind": SECRET, "metadata": {"name": "reports-db-credentials", "labels": DELIVERED.metadata.labels}}
     )
-    assert [each.act for each in deliver(theirs).writes] == [WriteOperation.APPLY], (
+    assert [each.operation for each in deliver(theirs).writes] == [WriteOperation.APPLY], (
         "a backup has no owner references, and the labels say whose it is"
     )
     another = theirs.metadata.model_copy(update={"owner_references": ({"uid": "x", "controller": True},)})
@@ -714,14 +714,14 @@ def test_teardown_deletes_in_order_and_patches_the_policy_before_deleting_the_da
     del scene.objects[ObjectKey.of(manifests.credentials(scene.want))]  # External Secrets' own; it goes with it
 
     def acts(removing: RemovalDecision) -> list[str]:
-        return [f"{write.act.name} {write.kind}" for write in removing.writes]
+        return [f"{write.operation.name} {write.kind}" for write in removing.writes]
 
     deletes = ["DELETE ExternalSecret", "DELETE VaultDynamicSecret", "DELETE Database", "DELETE Secret"]
     assert acts(teardown(scene)) == deletes
     late = teardown(scene, "Delete")
     assert acts(late) == [*deletes[:2], "PATCH Database", *deletes[2:]]
     assert late.writes[2].body == {"spec": {"cleanupPolicy": "Delete"}}
-    assert len(late.left) == 4
+    assert len(late.remaining) == 4
 
 
 def test_remaining_children_are_reported_with_their_controllers_messages() -> None:
@@ -731,7 +731,7 @@ def test_remaining_children_are_reported_with_their_controllers_messages() -> No
     leaving = {"deletionTimestamp": NOW.isoformat(), "finalizers": ["f"]}
     for body in (manifests.database(scene.want), manifests.external_secret(scene.want)):
         scene.put(body, {"conditions": [ready]}, metadata={**body["metadata"], **leaving})
-    left = {each.partition(" ")[0]: each for each in teardown(scene).left}
+    left = {each.partition(" ")[0]: each for each in teardown(scene).remaining}
     assert "(finalizers: f; mariadb-operator: no connection)" in left["Database"]
     assert "(finalizers: f; External Secrets: no connection)" in left["ExternalSecret"]
 

@@ -52,13 +52,13 @@ def beside(name: str, *, controller: bool = True, kind: str = "MariaDBDatabase",
 def house() -> House:
     """The same order on both clusters, an order of another plane, and a plane with Keystone beside it."""
     house = House()
-    house.handler(MARIADB_DATABASE).listed([order("reports"), order("foreign", plane="other")])
-    house.handler(MARIADB_DATABASE, EDGE).listed([order("reports")])
-    house.handler(CONTROL_PLANE).listed([plane()])
+    house.handler(MARIADB_DATABASE).on_list_page([order("reports"), order("foreign", plane="other")])
+    house.handler(MARIADB_DATABASE, EDGE).on_list_page([order("reports")])
+    house.handler(CONTROL_PLANE).on_list_page([plane()])
     for kind in (*AT_HOME, DATABASE):
-        house.handler(kind).listed([])
+        house.handler(kind).on_list_page([])
     for kind in (SECRET, DATABASE):
-        house.handler(kind, EDGE).listed([])
+        house.handler(kind, EDGE).on_list_page([])
     house.changed()
     return house
 
@@ -220,10 +220,10 @@ def test_labels_on_a_target_cluster_wake_no_order_of_the_management_cluster(of: 
     house, kind = House(), {each.kind.kind: each.kind for each in sources_of(REGISTRY)}[of.kind]
     theirs = [made(of, where, name="made") for where in ("openstack", "team-a", "theirs")]
     if listed == "before":
-        house.handler(kind).listed([order(of.name)])
-    house.handler(SECRET, EDGE).listed(theirs)
+        house.handler(kind).on_list_page([order(of.name)])
+    house.handler(SECRET, EDGE).on_list_page(theirs)
     if listed == "after":
-        house.handler(kind).listed([order(of.name)])
+        house.handler(kind).on_list_page([order(of.name)])
     house.changed()
     for each in theirs:
         changed = {**each, "metadata": {**each["metadata"], "resourceVersion": "8"}}
@@ -236,8 +236,8 @@ def test_labels_on_a_target_cluster_wake_no_order_of_the_management_cluster(of: 
 def test_child_listed_before_its_order_signals_it_only_from_the_orders_own_namespaces(kind: Kind) -> None:
     """The location of an order's children is unknown until the order is indexed."""
     house = House()
-    house.handler(kind).listed([made(database(), "theirs"), made(database(), "openstack")])
-    house.handler(MARIADB_DATABASE).listed([order("reports")])
+    house.handler(kind).on_list_page([made(database(), "theirs"), made(database(), "openstack")])
+    house.handler(MARIADB_DATABASE).on_list_page([order("reports")])
     house.changed()
     house.handler(kind).on_event("MODIFIED", made(database(), "theirs", version="8"))
     house.handler(kind).on_event("DELETED", made(database(), "theirs", version="8"))
@@ -288,7 +288,9 @@ def test_edited_store_signals_the_orders_of_its_planes(house: House, kind: Kind)
         house.handler(CONTROL_PLANE).on_event("MODIFIED", tls(secretStoreRef={"name": name}))
         house.changed()
     stores = house.handler(kind)
-    stores.listed([made(None, namespace, name=name, generation=1), made(None, namespace, name="other", generation=1)])
+    stores.on_list_page(
+        [made(None, namespace, name=name, generation=1), made(None, namespace, name="other", generation=1)]
+    )
     house.changed()
     stores.on_event(
         "MODIFIED", with_condition(made(None, namespace, name=name, generation=1, version="8"), "Ready", "True")

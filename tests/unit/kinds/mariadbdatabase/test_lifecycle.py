@@ -105,7 +105,7 @@ async def test_last_attempt_without_the_plane_leaves_time_to_delete_the_children
     async def check() -> None:
         ctx = await common.removal_context(context(MARIADB_DATABASE, over=None))
         await ctx.journal.record(common.REVOKE, is_revoked)
-        assert common.must_skip_openbao(replace(ctx, guard=SimpleNamespace(left=0))) is hurries
+        assert common.must_skip_openbao(replace(ctx, guard=SimpleNamespace(seconds_left=0))) is hurries
 
     await run_attempt(attempt, check)
 
@@ -187,13 +187,13 @@ async def test_only_the_database_is_in_keystones_cluster_and_namespace() -> None
     keystone = {"namespace": {"name": "identity"}, "targetClusterRef": {"name": "edge"}}
     edge = FakeApiServer()
     ctx = context(MARIADB_DATABASE, over=plane(services={"keystone": keystone}))
-    ctx = DatabaseContext.of(replace(ctx, clusters=Registered(edge=edge)))
+    ctx = DatabaseContext.from_context(replace(ctx, clusters=Registered(edge=edge)))
     assert await keystone_cluster(ctx) is edge
     assert (ctx.namespace_of(DATABASES), ctx.namespace_of(GENERATORS)) == ("identity", "openstack")
     await edge.create(DATABASE, database(ctx.order))
     async with await ctx.projection() as projection:
         await projection.list("identity", (DATABASE,))
-        assert projection.seen.children
+        assert projection.observed.children
 
 
 @clock.virtual
@@ -212,7 +212,7 @@ async def test_schema_that_was_kept_without_openbao_is_dropped_once_openbao_is_b
     openbao = SimpleNamespace(session=lambda *_: nullcontext(session))
     ctx = await common.removal_context(replace(database_context(), openbao=openbao))
     await put(ctx, mariadb(ctx.order))
-    leaving = replace(await find_schema(ctx, ctx.management, seen()), fate=SchemaDisposition.DROP, key="key")
-    for bao, drops in ((None, 0), (ctx.bao, 1), (ctx.bao, 1)):
+    leaving = replace(await find_schema(ctx, ctx.management, seen()), disposition=SchemaDisposition.DROP, key="key")
+    for bao, drops in ((None, 0), (ctx.openbao_address, 1), (ctx.openbao_address, 1)):
         await data._drop(ctx, bao, leaving)
         assert session.run.await_count == drops

@@ -126,7 +126,7 @@ def test_incomplete_credential_is_not_delivered() -> None:
 
 
 def test_locked_users_are_dropped_only_for_a_known_schema() -> None:
-    known = users.DatabaseUsers(schema="shop", delivered=b"ann", keystone_namespace="openstack")
+    known = users.DatabaseUsers(schema="shop", delivered_user=b"ann", keystone_namespace="openstack")
     unknown = replace(known, schema="")
     assert (
         users.disconnect_script(known, drop_locked=True)
@@ -159,12 +159,12 @@ def test_scripts_never_select_users_by_an_empty_name_or_schema() -> None:
     def sql(script: Body) -> str:
         return " ".join(script["creation_statements"])
 
-    known = users.DatabaseUsers(schema="shop", delivered=b"ann", keystone_namespace="openstack")
+    known = users.DatabaseUsers(schema="shop", delivered_user=b"ann", keystone_namespace="openstack")
     for script in (users.disconnect_script, users.check_revoked_script):
         assert "='shop'" in sql(script(known))
         assert "=X'616e6e'" in sql(script(known))
         assert "=''" not in sql(script(replace(known, schema="")))
-        assert "=X''" not in sql(script(replace(known, delivered=b"")))
+        assert "=X''" not in sql(script(replace(known, delivered_user=b"")))
 
 
 def test_secret_with_the_databases_ca_is_watched() -> None:

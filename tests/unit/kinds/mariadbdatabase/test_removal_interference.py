@@ -105,15 +105,15 @@ async def test_name_of_a_schema_without_a_key_stays_claimed_while_access_may_be_
     adds_key: bool,
 ) -> None:
     settle, free, add_key = (
-        stub(monkeypatch, data, name) for name in ("release_or_retain_claims", "_free_name", "add_key")
+        stub(monkeypatch, data, name) for name in ("release_or_retain_claims", "_release_schema_name", "add_key")
     )
     ctx = database_context()
-    leaving = replace(await schema.find_schema(ctx, ctx.management, seen()), fate=fate)
+    leaving = replace(await schema.find_schema(ctx, ctx.management, seen()), disposition=fate)
     if "users left" in state:
         await unrevoked.start_wait(ctx, None)
     if "no plane" in state:
         ctx = without_plane(ctx)
-    removing = RemovalDecision(left=("Database",) if "Database left" in state else ())
+    removing = RemovalDecision(remaining=("Database",) if "Database left" in state else ())
     projection = SimpleNamespace(drive=AsyncMock(return_value=removing))
     await data._remove_schema(ctx, None, leaving, projection, is_confirmed="unconfirmed" not in state)
     assert [call.args[-1] for call in settle.await_args_list] == settled
@@ -124,7 +124,7 @@ async def test_name_of_a_schema_without_a_key_stays_claimed_while_access_may_be_
 async def test_schema_that_is_kept_for_lack_of_openbao_is_not_journaled(monkeypatch: pytest.MonkeyPatch) -> None:
     ctx, once = database_context(), stub(monkeypatch, DatabaseContext, "once", SchemaDisposition.KEPT.name)
     await put(ctx, manifests.mariadb(ctx.order))
-    leaving = replace(await schema.find_schema(ctx, ctx.management, seen()), fate=SchemaDisposition.DROP)
+    leaving = replace(await schema.find_schema(ctx, ctx.management, seen()), disposition=SchemaDisposition.DROP)
     await data._drop(ctx, None, leaving)
     once.assert_not_awaited()
 
@@ -139,8 +139,8 @@ async def test_locked_users_are_spared_without_the_plane_or_the_claim(monkeypatc
     await put(ctx, manifests.mariadb(ctx.order))
     leaving = await schema.find_schema(ctx, ctx.management, seen())
     await claims.claim(ctx.management, "openstack", leaving.claim_name, "another", {})
-    await data._free_name(ctx, leaving)
-    await data._free_name(without_plane(ctx), leaving)
+    await data._release_schema_name(ctx, leaving)
+    await data._release_schema_name(without_plane(ctx), leaving)
     locate.assert_not_awaited()
 
 
@@ -153,7 +153,7 @@ async def test_users_and_connections_go_with_a_server_that_is_being_deleted(is_d
     if is_deleted:
         await ctx.management.delete(MARIADB, "openstack", "mariadb", server["metadata"]["uid"])
     assert await common.may_have_users(ctx, None) is not is_deleted
-    assert (await ReplicatedServers.read(ctx)).are_several is not is_deleted
+    assert (await ReplicatedServers.read(ctx)).has_replicas is not is_deleted
 
 
 @pytest.mark.parametrize("missing", ["", "role", "server"])
@@ -165,8 +165,8 @@ async def test_without_the_plane_users_are_locked_only_if_role_and_server_are_kn
     stub(monkeypatch, access, "_revoke_leases", True)
     stub(monkeypatch, access, "mariadb_name", "" if missing == "server" else "mariadb")
     monkeypatch.setattr(access, "open_session", lambda *_: nullcontext())
-    confirm = stub(monkeypatch, access, "confirm_end")
-    await access._revoke_without_plane(without_plane(ctx), ctx.bao)
+    confirm = stub(monkeypatch, access, "confirm_revoked")
+    await access._revoke_without_plane(without_plane(ctx), ctx.openbao_address)
     assert confirm.called is (not missing)
 
 
@@ -176,7 +176,7 @@ async def test_connections_to_another_orders_schema_are_not_awaited(monkeypatch:
     ctx = without_plane(served_context())
     stub(monkeypatch, replicas, "locate_openbao")
     stub(monkeypatch, replicas, "own_users", SimpleNamespace(schema=name))
-    leaving = SimpleNamespace(servers=SimpleNamespace(are_several=True), namespace="openstack")
+    leaving = SimpleNamespace(servers=SimpleNamespace(has_replicas=True), namespace="openstack")
     assert (await replicas._close_connections(ctx, leaving))["is_complete"] is (not name)
 
 
@@ -187,7 +187,7 @@ async def test_late_removal_skips_openbao_unless_it_has_revoked(
 ) -> None:
     monkeypatch.setattr(common, "is_last_attempt", lambda: False)
     ctx = replace(without_plane(database_context()), journal=SimpleNamespace(result=lambda _: is_revoked))
-    assert common.must_skip_openbao(replace(ctx, guard=SimpleNamespace(left=0.0))) is not is_revoked
+    assert common.must_skip_openbao(replace(ctx, guard=SimpleNamespace(seconds_left=0.0))) is not is_revoked
 
 
 @pytest.mark.parametrize("trace", ["", "role", "Database"])
@@ -230,6 +230,6 @@ async def test_missing_crd_does_not_prove_that_a_database_has_no_users() -> None
 async def test_revocation_is_skipped_only_without_a_plane_and_without_time() -> None:
     ctx = replace(database_context(), journal=SimpleNamespace(result=lambda _name: None))
     without_plane = replace(ctx, inputs=ctx.inputs.model_copy(update={"plane": None}))
-    assert common.must_skip_openbao(replace(without_plane, guard=SimpleNamespace(left=0)))
-    assert not common.must_skip_openbao(replace(without_plane, guard=SimpleNamespace(left=600)))
-    assert not common.must_skip_openbao(replace(ctx, guard=SimpleNamespace(left=0)))
+    assert common.must_skip_openbao(replace(without_plane, guard=SimpleNamespace(seconds_left=0)))
+    assert not common.must_skip_openbao(replace(without_plane, guard=SimpleNamespace(seconds_left=600)))
+    assert not common.must_skip_openbao(replace(ctx, guard=SimpleNamespace(seconds_left=0)))

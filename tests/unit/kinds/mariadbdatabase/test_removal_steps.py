@@ -41,10 +41,10 @@ async def drop(fate: SchemaDisposition, *results: object, had_database: bool = T
         claim_name="claim",
         key="key",
         had_database=had_database,
-        fate=fate,
+        disposition=fate,
         servers=ReplicatedServers(ctx),
     )
-    outcome = await schema.drop_schema(ctx, ctx.bao, leaving)
+    outcome = await schema.drop_schema(ctx, ctx.openbao_address, leaving)
     assert session.run.await_count == len(results)
     return outcome
 
@@ -82,7 +82,7 @@ async def test_failed_drop_is_skipped_only_if_no_schema_can_have_been_created() 
 async def test_revocation_stays_unconfirmed_only_if_openbao_permits_no_check() -> None:
     async def confirm(error: OpenBaoError) -> revocation.RevocationResult:
         session = session_with(AsyncMock(side_effect=error))
-        return await revocation.confirm_end(database_context(), session, DatabaseUsers("shop", b"ann", "openstack"))
+        return await revocation.confirm_revoked(database_context(), session, DatabaseUsers("shop", b"ann", "openstack"))
 
     assert await confirm(not_onboarded()) is revocation.RevocationResult.UNCONFIRMED
     with pytest.raises(OpenBaoError):
@@ -94,9 +94,9 @@ async def test_no_user_is_locked_by_a_schema_name_that_is_no_identifier() -> Non
     ctx = database_context()
     own = await revocation.own_users(ctx, "shop-%", "openstack")
     session = session_with(AsyncMock(side_effect=[False, False]))
-    assert await revocation.confirm_end(ctx, session, own) is revocation.RevocationResult.CONFIRMED
+    assert await revocation.confirm_revoked(ctx, session, own) is revocation.RevocationResult.CONFIRMED
     assert (
-        await revocation.confirm_end(ctx, session, replace(own, delivered=b"ann"))
+        await revocation.confirm_revoked(ctx, session, replace(own, delivered_user=b"ann"))
         is revocation.RevocationResult.LOGINS_LEFT
     )
 
@@ -172,13 +172,13 @@ async def test_user_that_has_lost_its_access_is_reported() -> None:
 @clock.virtual
 async def test_users_that_a_revocation_has_missed_are_locked() -> None:
     session = session_with(AsyncMock(side_effect=[False, True, True, True]))
-    end = await revocation.confirm_end(database_context(), session, DatabaseUsers("shop", b"ann", "openstack"))
+    end = await revocation.confirm_revoked(database_context(), session, DatabaseUsers("shop", b"ann", "openstack"))
     assert (end, session.run.await_count) == (revocation.RevocationResult.CONFIRMED, 4)
 
 
 @clock.virtual
 async def test_users_of_a_schema_that_another_order_claims_in_keystones_namespace_are_spared() -> None:
-    ctx = DatabaseContext.of(
+    ctx = DatabaseContext.from_context(
         context(MARIADB_DATABASE, over=plane(services={"keystone": {"namespace": {"name": "identity"}}}))
     )
     assert ctx.plane.keystone_namespace == "identity"

@@ -8,7 +8,7 @@ from tests.support.vhosts import tags_of
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, RABBITMQ_CLUSTER, SECRET
 from workflows.api.rotation import CredentialStatus, Schedule
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.delivery.address import Address
 from workflows.delivery.secret import delivered_reference
 from workflows.rabbitmqvhost import delivery, topology
@@ -37,7 +37,7 @@ def bus(annotations=None, *, host=SERVICE.host, port="5672", names=(), config=""
     return BrokerCluster(live, broker_address(live, host, port), names)
 
 
-MADE = topology.Topology(Manifests(topology.marks(ORDER, "uid"), plane()), "rabbitmq", ORDER)
+MADE = topology.Topology(ChildManifests(topology.marks(ORDER, "uid"), plane()), "rabbitmq", ORDER)
 VHOST = "jobs-d9fb99aa"
 
 
@@ -162,11 +162,11 @@ def users(made, *, declared=1, age=1, grace=None, interval="720h", others=(), lo
         else CredentialStatus()
     )
     terms = UserTerms(
-        children=MADE.children, delivered=delivered_reference(ORDER), schedule=Schedule(interval=interval),
-        declared=declared,
-        topology=MADE, bus=bus(), answers=BrokerReport(others=frozenset(others)),
+        children=MADE.children, delivered_secret=delivered_reference(ORDER), schedule=Schedule(interval=interval),
+        spec_generation=declared,
+        topology=MADE, broker=bus(), report=BrokerReport(foreign_users=frozenset(others)),
     )  # fmt: skip
-    return UserGenerations(terms, status, Observed(children=children, now=NOW)).recovered()
+    return UserGenerations(terms, status, Observed(children=children, now=NOW)).with_recovered_status()
 
 
 @pytest.mark.row("Q11")
@@ -189,16 +189,16 @@ def users(made, *, declared=1, age=1, grace=None, interval="720h", others=(), lo
     ],
 )
 def test_each_state_of_the_broker_users_gives_the_expected_wanted_generation(situation, wanted):
-    assert situation.wanted == wanted
+    assert situation.desired == wanted
 
 
 @pytest.mark.row("Q11")
 def test_next_rotation_is_one_interval_after_the_last_unless_the_interval_is_zero():
-    assert users([2]).reported().next_rotation == NOW + timedelta(days=29)
-    assert users([2], interval="0s").reported().next_rotation is None
+    assert users([2]).status_to_report().next_rotation == NOW + timedelta(days=29)
+    assert users([2], interval="0s").status_to_report().next_rotation is None
 
 
 def test_renamed_cluster_keeps_the_owner_tag_of_its_vhost():
     renamed = OrderRef.parse("RabbitMQVhost:team-a/jobs@edge-2").under("edge-1")
-    built = topology.Topology(Manifests(topology.marks(renamed, "uid"), plane()), "rabbitmq", renamed)
+    built = topology.Topology(ChildManifests(topology.marks(renamed, "uid"), plane()), "rabbitmq", renamed)
     assert built.new_vhost({})["spec"]["tags"] == tags_of(FAR)

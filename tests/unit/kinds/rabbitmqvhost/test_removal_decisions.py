@@ -35,7 +35,7 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind
 from workflows.api.rotation import CredentialStatus, Schedule
-from workflows.children.manifests import REVOKED, Manifests
+from workflows.children.manifests import REVOKED, ChildManifests
 from workflows.children.removal import RemovalDecision
 from workflows.delivery.address import Address
 from workflows.rabbitmqvhost import provision, reasons, removal, repair, topology
@@ -74,12 +74,12 @@ def terms(*, ready_for: float = 900, replicas: int = 1, declared: int = 1, **ans
     cluster = with_spec(reporting(live(reference(RABBITMQ_CLUSTER, "openstack", "rabbitmq")), ready), replicas=replicas)
     return UserTerms(
         children=CHILDREN,
-        delivered=CHILDREN.child(SECRET, "delivered"),
+        delivered_secret=CHILDREN.child(SECRET, "delivered"),
         schedule=Schedule(),
-        declared=declared,
+        spec_generation=declared,
         topology=TOPOLOGY,
-        bus=BrokerCluster(cluster, Address(host="rabbitmq.openstack.svc", port=5672)),
-        answers=replace(ANSWERS, **answers),
+        broker=BrokerCluster(cluster, Address(host="rabbitmq.openstack.svc", port=5672)),
+        report=replace(ANSWERS, **answers),
     )
 
 
@@ -88,18 +88,18 @@ def users(*children: Child, status: CredentialStatus = SECOND, **more: Any) -> U
 
 
 def decide(status: CredentialStatus, *children: Child, retains: bool = False, **more: Any) -> Decision:
-    return provision.decide(terms(**more), status, seen(*children), retains=retains)
+    return provision.decide(terms(**more), status, seen(*children), retain=retains)
 
 
 def remove(
     *children: Child, drop: bool, answers: BrokerReport | None = ANSWERS, served: bool = True, **more: Any
 ) -> RemovalDecision:
-    return removal.decide_vhost(TOPOLOGY, answers, seen(*children, **more), drop=drop, served=served)
+    return removal.decide_vhost(TOPOLOGY, answers, seen(*children, **more), drop=drop, was_provisioned=served)
 
 
 def test_untagged_vhost_is_adopted_only_if_it_has_a_user_of_the_order() -> None:
     assert decide(NONE, tags=frozenset()).verdict.reason == reasons.COLLISION
-    assert writes(decide(NONE, tags=frozenset(), permitted=frozenset({1}))) == [(WriteOperation.CREATE, "vhost")]
+    assert writes(decide(NONE, tags=frozenset(), permitted_users=frozenset({1}))) == [(WriteOperation.CREATE, "vhost")]
     assert writes(decide(NONE, VHOST, tags=frozenset())) == [(WriteOperation.CREATE, "password-v1")]
 
 
@@ -133,26 +133,26 @@ def test_edited_permission_is_restored() -> None:
 
 
 def test_damaged_or_restored_generation_is_replaced() -> None:
-    assert users().wanted == 2
+    assert users().desired == 2
     for damaged in (deleting(USER[2]), deleting(PERMISSION[2]), secret("password-v2")):
-        assert users(damaged).wanted == 3
+        assert users(damaged).desired == 3
         assert not decide(SECOND, VHOST, *generation(2), damaged).verdict.status
-    assert users(annotated(USER[2], {MADE_FOR: "uid-0"})).wanted == 3
-    assert users(declared=3, permitted=frozenset({3})).wanted == 4
+    assert users(annotated(USER[2], {MADE_FOR: "uid-0"})).desired == 3
+    assert users(declared=3, permitted_users=frozenset({3})).desired == 4
 
 
 def test_users_without_children_are_kept_only_between_a_restore_and_the_next_delivery() -> None:
     from_backup, permitted = annotated(USER[2], {MADE_FOR: "uid-0"}), frozenset({1, 2, 4})
-    assert users(from_backup, permitted=permitted).newer_than_backup == {4}
-    assert not users(permitted=permitted).newer_than_backup
-    assert not users(from_backup, *generation(3), delivered(3), permitted=permitted).newer_than_backup
+    assert users(from_backup, permitted_users=permitted).newer_than_backup == {4}
+    assert not users(permitted_users=permitted).newer_than_backup
+    assert not users(from_backup, *generation(3), delivered(3), permitted_users=permitted).newer_than_backup
     assert users(from_backup).deserves_grace(2)
-    assert users(from_backup, *generation(3), permitted=permitted).deserves_grace(3)
+    assert users(from_backup, *generation(3), permitted_users=permitted).deserves_grace(3)
 
 
 def test_old_user_is_deleted_only_after_two_reliable_checks_without_a_connection() -> None:
     assert not users(USER[1], UNUSED).old_users[1].keep
-    for doubt in ({"connected": frozenset({1})}, {"error": "timeout"}, {"ready_for": 60}):
+    for doubt in ({"connected_users": frozenset({1})}, {"error": "timeout"}, {"ready_for": 60}):
         assert users(USER[1], UNUSED, **doubt).old_users[1].keep
     assert not users(*generation(1), ready_for=10).old_users[1].writes
     assert not users(*generation(1), *generation(3), delivered(1)).old_users
@@ -162,7 +162,7 @@ def test_old_user_is_deleted_only_after_two_reliable_checks_without_a_connection
 
 def test_connected_user_is_deleted_if_it_is_revoked_or_cut_off() -> None:
     def keeps(*children: Child, **more: Any) -> bool:
-        return users(*generation(1), *children, connected=frozenset({1}), **more).old_users[1].keep
+        return users(*generation(1), *children, connected_users=frozenset({1}), **more).old_users[1].keep
 
     assert keeps(declared=3)
     assert keeps(declared=2, status=CredentialStatus(generation=3, previous_generation=2, previous_delete_at=ago(-60)))
@@ -174,7 +174,7 @@ def test_connected_user_is_deleted_if_it_is_revoked_or_cut_off() -> None:
 def test_revocation_is_reported_only_once_the_broker_confirms_it() -> None:
     revoking = annotated(VHOST, {REVOKED: "1"})
     assert users(revoking).with_revocation_confirmed().status.revoked_generation == 1
-    for doubt in ({"error": "timeout"}, {"replicas": 0}, {"permitted": frozenset({1})}):
+    for doubt in ({"error": "timeout"}, {"replicas": 0}, {"permitted_users": frozenset({1})}):
         assert not users(revoking, **doubt).with_revocation_confirmed().status.revoked_generation
 
 
@@ -192,7 +192,7 @@ def test_another_orders_user_and_vhost_are_not_taken_for_the_orders_own() -> Non
     assert TOPOLOGY.generation_of(TOPOLOGY.user_name(2)) == 2
     assert TOPOLOGY.generation_of("other-0123abcd-v2") == 0
     order = ORDER.model_copy(update={"kind": "RabbitMQVhost"})
-    own = Topology(Manifests(topology.marks(order, ""), PLANE), "rabbitmq", order)
+    own = Topology(ChildManifests(topology.marks(order, ""), PLANE), "rabbitmq", order)
     assert not removal.belongs_to_another_order(own, live(own.vhost()))
 
 
@@ -215,19 +215,19 @@ def test_vhost_without_its_child_is_dropped_only_if_it_is_the_orders_and_the_pol
     assert not remove(drop=True, served=False).writes
     assert not remove(drop=True, answers=UNTAGGED).writes
     assert not remove(drop=True, answers=None).writes
-    assert not remove(drop=True, unserved={BROKER_VHOST}).writes
+    assert not remove(drop=True, missing_crds={BROKER_VHOST}).writes
     assert not remove(foreign(VHOST), drop=True).writes
 
 
 def test_lost_child_is_recreated_only_while_a_user_shows_that_the_vhost_is_the_orders() -> None:
-    in_use = replace(ANSWERS, permitted=frozenset({1}))
+    in_use = replace(ANSWERS, permitted_users=frozenset({1}))
     assert removal.decide_lost_vhost(TOPOLOGY, in_use, seen())
     assert not removal.decide_lost_vhost(TOPOLOGY, ANSWERS, seen())
-    assert not removal.decide_lost_vhost(TOPOLOGY, in_use, seen(unserved={BROKER_VHOST}))
+    assert not removal.decide_lost_vhost(TOPOLOGY, in_use, seen(missing_crds={BROKER_VHOST}))
 
 
 def test_child_is_deleted_only_once_the_operator_will_apply_the_policy() -> None:
-    assert deleted(remove(DROPPING, drop=True, answers=replace(ANSWERS, protected=True)))
+    assert deleted(remove(DROPPING, drop=True, answers=replace(ANSWERS, is_protected=True)))
     assert not remove(with_meta(DROPPING, finalizers=()), drop=True).writes
     assert deleted(remove(VHOST, drop=False, answers=UNTAGGED))
     assert not remove(unreported(VHOST), drop=False, answers=UNTAGGED).writes
@@ -243,8 +243,8 @@ def test_child_that_is_being_deleted_can_only_be_changed_to_retain() -> None:
 
 def test_previous_user_stays_after_its_grace_period_while_it_is_delivered() -> None:
     over = SECOND.model_copy(update={"previous_generation": 1, "previous_delete_at": ago(1)})
-    assert users(*generation(1), delivered(1), status=over).recovered().previous == 1
-    assert users(*generation(1), delivered(2), status=over).recovered().previous == 0
+    assert users(*generation(1), delivered(1), status=over).with_recovered_status().previous == 1
+    assert users(*generation(1), delivered(2), status=over).with_recovered_status().previous == 0
 
 
 def test_order_is_requeued_and_confirms_no_revocation_while_work_is_left() -> None:
@@ -274,7 +274,7 @@ def test_order_stays_ready_during_a_rotation_unless_the_broker_rejects_the_next_
 
 def test_paused_order_reports_a_lost_user_and_does_not_replace_it() -> None:
     paused, state = replace(terms(), paused=True), seen(VHOST, *generation(2), deleting(USER[2]))
-    decision = provision.decide(paused, SECOND, state, retains=False)
+    decision = provision.decide(paused, SECOND, state, retain=False)
     assert not decision.verdict.status
     assert not created(decision)
 
@@ -282,38 +282,40 @@ def test_paused_order_reports_a_lost_user_and_does_not_replace_it() -> None:
 def test_order_is_requeued_once_the_previous_users_grace_period_is_over() -> None:
     for end, expected in ((ago(-60), False), (ago(1), True)):
         status = SECOND.model_copy(update={"previous_generation": 1, "previous_delete_at": end})
-        decision = decide(status, VHOST, *generation(1), *generation(2), delivered(1), permitted=frozenset({1, 2}))
+        decision = decide(
+            status, VHOST, *generation(1), *generation(2), delivered(1), permitted_users=frozenset({1, 2})
+        )
         assert bool(decision.verdict.requeue_after) is expected
 
 
 def test_new_connection_restarts_the_checks_before_an_old_user_is_deleted() -> None:
-    (reset,) = users(USER[1], UNUSED, connected=frozenset({1})).old_users[1].writes
+    (reset,) = users(USER[1], UNUSED, connected_users=frozenset({1})).old_users[1].writes
     permission = annotated(UNUSED, reset.body["metadata"]["annotations"])
     assert users(USER[1], permission).old_users[1].keep
-    assert not users(USER[1], permission, connected=frozenset({1})).old_users[1].writes
+    assert not users(USER[1], permission, connected_users=frozenset({1})).old_users[1].writes
 
 
 def test_loss_of_the_vhost_is_recorded_and_its_repair_is_repeated_after_a_pause() -> None:
     lost = terms(logins={2: LoginResult(LoginState.NO_VHOST)})
-    (request,) = provision.decide(lost, SECOND, seen(VHOST, *generation(2)), retains=False).writes
+    (request,) = provision.decide(lost, SECOND, seen(VHOST, *generation(2)), retain=False).writes
     vhost = annotated(VHOST, request.body["metadata"]["annotations"])
     assert repair.lost_at(vhost) == NOW
     assert repair.lost_at(None) is None
     for now, expected in ((NOW, []), (ago(-60), [(WriteOperation.PATCH, "vhost")])):
-        assert writes(provision.decide(lost, SECOND, seen(vhost, *generation(2), now=now), retains=False)) == expected
+        assert writes(provision.decide(lost, SECOND, seen(vhost, *generation(2), now=now), retain=False)) == expected
 
 
 def test_only_names_that_an_order_generates_are_traced_back_to_a_vhost() -> None:
     vhost = "shop-0123abcd"
     user = with_meta(USER[2], name=f"{vhost}-vhost-user-v2")
-    assert IssuedUser.parse(f"{vhost}-v2") == IssuedUser.of_child(user) == IssuedUser(vhost, 2)
-    assert IssuedUser.parse("nova-v2") is IssuedUser.of_child(with_meta(user, name="nova")) is None
+    assert IssuedUser.parse(f"{vhost}-v2") == IssuedUser.from_child(user) == IssuedUser(vhost, 2)
+    assert IssuedUser.parse("nova-v2") is IssuedUser.from_child(with_meta(user, name="nova")) is None
     assert topology.vhost_of(with_meta(VHOST, name=f"{vhost}-vhost-vhost")) == vhost
     assert topology.vhost_of(with_meta(VHOST, name="nova")) == ""
 
 
 def test_user_of_a_generation_that_the_status_lacks_counts_as_a_leftover() -> None:
-    keeps = KIND.identity.keeps(ORDER, inputs(status={"passwordGeneration": 2}).order)
+    keeps = KIND.identity.children_to_keep(ORDER, inputs(status={"passwordGeneration": 2}).order)
     prefix = topology.marks(ORDER, "").prefix
     assert [suffix for suffix in ("vhost", "user-v1", "user-v2") if not keeps(prefix + suffix)] == ["user-v1"]
 

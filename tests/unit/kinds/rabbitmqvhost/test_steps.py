@@ -134,7 +134,7 @@ async def test_management_api_is_verified_against_the_host_of_its_own_url(url: s
         rabbit = await broker.find(story.admin, story.plane, "rabbitmq")
         with mock.patch.object(rabbitmq, "management") as management:
             rabbit.api()
-        assert management.call_args.args[-1] == rabbitmq.TlsVerification("", "" if url else rabbit.bus.server_name)
+        assert management.call_args.args[-1] == rabbitmq.TlsVerification("", "" if url else rabbit.cluster.server_name)
 
 
 @clock.virtual
@@ -145,7 +145,7 @@ async def test_password_is_written_only_into_secrets() -> None:
 
 def answer(monkeypatch: pytest.MonkeyPatch, answers: BrokerReport, *, lacks_replica: bool) -> None:
     bus = SimpleNamespace(unavailable="", lacks_replica=lacks_replica)
-    rabbit = SimpleNamespace(bus=bus, ask=AsyncMock(return_value=answers))
+    rabbit = SimpleNamespace(cluster=bus, fetch_report=AsyncMock(return_value=answers))
     monkeypatch.setattr(broker, "find", AsyncMock(return_value=rabbit))
 
 
@@ -156,16 +156,16 @@ async def test_users_of_an_untagged_vhost_are_gone_only_once_all_replicas_are_re
     for lacks_replica in (True, False):
         answer(monkeypatch, BrokerReport(tags=frozenset()), lacks_replica=lacks_replica)
         removing = await delete_broker_users(context(RABBITMQ_VHOST, status={"vhost": "shop"}), is_teardown=False)
-        assert bool(removing.left) is lacks_replica
+        assert bool(removing.remaining) is lacks_replica
 
 
 @clock.virtual
 async def test_remaining_broker_user_blocks_the_removal_although_all_replicas_are_ready(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    answer(monkeypatch, BrokerReport(tags=frozenset(), permitted=frozenset({1})), lacks_replica=False)
+    answer(monkeypatch, BrokerReport(tags=frozenset(), permitted_users=frozenset({1})), lacks_replica=False)
     ctx = replace(context(RABBITMQ_VHOST, status={"vhost": "shop"}), guard=None)
-    assert (await delete_broker_users(ctx, is_teardown=False)).left
+    assert (await delete_broker_users(ctx, is_teardown=False)).remaining
 
 
 @clock.virtual
@@ -174,5 +174,5 @@ async def test_foreign_child_does_not_choose_the_broker() -> None:
     own = with_spec(
         live(ctx.children.child(next(iter(children.KINDS)), "vhost")), rabbitmqClusterReference={"name": "old"}
     )
-    assert (await children.read(ctx, AsyncMock(seen=seen(own)))).cluster == "old"
-    assert (await children.read(ctx, AsyncMock(seen=seen(foreign(own))))).cluster != "old"
+    assert (await children.read(ctx, AsyncMock(observed=seen(own)))).cluster == "old"
+    assert (await children.read(ctx, AsyncMock(observed=seen(foreign(own))))).cluster != "old"

@@ -31,8 +31,8 @@ def waiting(kind: Kind, reason: str) -> House:
     """Orders a, b and c wait for this reason, and one more order is Ready."""
     house = House()
     status: Object = {"conditions": [{"type": "Some", "status": "False", "reason": reason}]}
-    house.handler(CONTROL_PLANE).listed([plane_with_database(1)])
-    house.handler(kind).listed([ready(order("done")), *({**order(name), "status": status} for name in "abc")])
+    house.handler(CONTROL_PLANE).on_list_page([plane_with_database(1)])
+    house.handler(kind).on_list_page([ready(order("done")), *({**order(name), "status": status} for name in "abc")])
     return house
 
 
@@ -54,7 +54,7 @@ def test_deleted_store_signals_the_services_of_its_namespace() -> None:
 
 def test_service_change_signals_the_credentialrotation_that_targets_it() -> None:
     house = waiting(KEYSTONE_SERVICE, "WaitingForServiceAccounts")
-    house.handler(CREDENTIAL_ROTATION).listed([{**order("rotation"), "spec": {"keystoneService": "a"}}])
+    house.handler(CREDENTIAL_ROTATION).on_list_page([{**order("rotation"), "spec": {"keystoneService": "a"}}])
     for name, expected in (("b", False), ("a", True)):
         house.handler(KEYSTONE_SERVICE).on_event("MODIFIED", ready(order(name)))
         assert ("rotation" in signalled(house)) is expected
@@ -75,7 +75,7 @@ async def test_one_check_that_finds_mariadb_ready_signals_all_orders_that_wait_f
             server.of("mariadbs").objects = [with_condition(part("mariadb"), "Ready", status)]
             await probes.round()
             assert signalled(house) == expected
-        house.handler(MARIADB_DATABASE).listed([])
+        house.handler(MARIADB_DATABASE).on_list_page([])
         await probes.round()
         assert len(server.of("mariadbs").requests) == 2
 

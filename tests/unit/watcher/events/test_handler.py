@@ -24,10 +24,10 @@ from workflows.reconcile.order import OrderRef, finalizer
 def house() -> House:
     """Three indexed orders: one on the management cluster, its namesake on a target, and one of another plane."""
     house = House()
-    house.handler(KEYSTONE_PROJECT).listed([order(), order("other", plane="cp-ext")])
-    house.handler(KEYSTONE_PROJECT, "edge-1").listed([order()])
+    house.handler(KEYSTONE_PROJECT).on_list_page([order(), order("other", plane="cp-ext")])
+    house.handler(KEYSTONE_PROJECT, "edge-1").on_list_page([order()])
     for kind in (CONTROL_PLANE, KORC_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL):
-        house.handler(kind).listed([])
+        house.handler(kind).on_list_page([])
     house.changed()
     return house
 
@@ -161,15 +161,15 @@ def test_release_of_our_finalizer_signals_nothing(house: House) -> None:
 
 
 def test_relist_signals_deleted_added_and_changed_orders(house: House) -> None:
-    house.handler(KEYSTONE_PROJECT).listed([order("other", plane="cp-ext", generation=2), order("new")])
+    house.handler(KEYSTONE_PROJECT).on_list_page([order("other", plane="cp-ext", generation=2), order("new")])
     assert house.changed() == {ref(), ref("other"), ref("new")}
     assert ref() not in house.index
     assert ref("new") in house.index
 
 
 def test_relist_without_changes_signals_nothing(house: House) -> None:
-    house.handler(KEYSTONE_PROJECT).listed([order(), ready(order("other", plane="cp-ext"))])
-    house.handler(CONTROL_PLANE).listed([])
+    house.handler(KEYSTONE_PROJECT).on_list_page([order(), ready(order("other", plane="cp-ext"))])
+    house.handler(CONTROL_PLANE).on_list_page([])
     assert house.changed() == set()
 
 
@@ -177,20 +177,20 @@ def test_plane_missing_from_a_relist_signals_its_orders(house: House) -> None:
     handler = house.handler(CONTROL_PLANE)
     handler.on_event("ADDED", plane())
     house.changed()
-    handler.listed([])
+    handler.on_list_page([])
     assert house.changed() == {ref(), ref(cluster="edge-1")}
 
 
 def test_cold_start_puts_unconverged_orders_first() -> None:
     house = House()
     leaving = order("leaving", deletionTimestamp=DELETING, finalizers=[FINALIZER])
-    house.handler(KEYSTONE_PROJECT).listed(
+    house.handler(KEYSTONE_PROJECT).on_list_page(
         [ready(order("done")), order("young"), ready(leaving), ready(order("bad"), "False")]
     )
     assert house.cold == [ref("bad"), ref("leaving"), ref("young")]
     assert house.changed() == set(), "a cold start goes its own, gentle way"
-    house.handler(KORC_PROJECT).listed([child(status="True")])
-    house.handler(CONTROL_PLANE).listed([plane()])
+    house.handler(KORC_PROJECT).on_list_page([child(status="True")])
+    house.handler(CONTROL_PLANE).on_list_page([plane()])
     assert ref("leaving") in house.index
 
 
@@ -269,17 +269,17 @@ def test_paginated_list_is_treated_as_one_list() -> None:
     """Changes in the pages of an interrupted list still count when a later list completes."""
     house = House()
     handler = house.handler(KEYSTONE_PROJECT)
-    handler.listed([order("a"), ready(order("b"))], ends=False)
+    handler.on_list_page([order("a"), ready(order("b"))], is_last_page=False)
     assert house.cold is None
-    handler.listed([order("a")], ends=False)
-    handler.listed([ready(order("c"))], begins=False)
+    handler.on_list_page([order("a")], is_last_page=False)
+    handler.on_list_page([ready(order("c"))], is_first_page=False)
     assert house.cold == [ref("a")]
     assert ref("b") not in house.index, "the list that ended has it no more"
     house.changed()
-    handler.listed([order("a", generation=2)], ends=False)
-    handler.listed([order("a", generation=2)], ends=False)
+    handler.on_list_page([order("a", generation=2)], is_last_page=False)
+    handler.on_list_page([order("a", generation=2)], is_last_page=False)
     assert house.changed() == set()
-    handler.listed([ready(order("d"))], begins=False)
+    handler.on_list_page([ready(order("d"))], is_first_page=False)
     assert house.changed() == {ref("a"), ref("c"), ref("d")}
 
 
@@ -289,10 +289,10 @@ def test_secret_named_by_the_planes_broker_signals_only_its_vhosts() -> None:
     with_broker = plane()
     with_broker["spec"]["infrastructure"] = {"messaging": {"clusterRef": {"name": "mq"}}}
     broker = {**secret("mq", namespace="openstack"), "spec": {"tls": {"secretName": "tls"}}}
-    house.handler(CONTROL_PLANE).listed([with_broker])
-    house.handler(KEYSTONE_PROJECT).listed([ready(order("project", "team-a"))])
-    house.handler(RABBITMQ_VHOST).listed([ready(order("jobs", "team-a"))])
-    house.handler(RABBITMQ_CLUSTER).listed([broker])
+    house.handler(CONTROL_PLANE).on_list_page([with_broker])
+    house.handler(KEYSTONE_PROJECT).on_list_page([ready(order("project", "team-a"))])
+    house.handler(RABBITMQ_VHOST).on_list_page([ready(order("jobs", "team-a"))])
+    house.handler(RABBITMQ_CLUSTER).on_list_page([broker])
 
     def renewed(name: str, version: str) -> set[OrderRef]:
         found = secret(name, namespace="openstack")
@@ -302,8 +302,8 @@ def test_secret_named_by_the_planes_broker_signals_only_its_vhosts() -> None:
 
     assert (SECRET, "", "openstack", "tls") in house.index.dependencies.all()
     assert (renewed("tls", "1"), renewed("tls", "1"), renewed("other", "2")) == ({vhost}, set(), set())
-    checkpoint = house.index.surroundings(vhost)
+    checkpoint = house.index.surroundings_checksum(vhost)
     assert renewed("tls", "3") == {vhost}
-    assert house.index.surroundings(vhost) != checkpoint
+    assert house.index.surroundings_checksum(vhost) != checkpoint
     house.handler(RABBITMQ_CLUSTER).on_event("DELETED", broker)
     assert (house.changed(), renewed("tls", "4")) == ({vhost}, set())

@@ -45,7 +45,7 @@ def deletion_signals_waiter(deleted, waiting, namespace="team-b", plane="cp"):
     house = House()
     kind, spec = waiting
     condition = {"type": "Some", "status": "False", "reason": collision_reasons(REGISTRY[kind.kind])[0]}
-    house.handler(kind).listed([with_spec(order("waiter"), spec) | {"status": {"conditions": [condition]}}])
+    house.handler(kind).on_list_page([with_spec(order("waiter"), spec) | {"status": {"conditions": [condition]}}])
 
     kind, spec = deleted
     owner = with_spec(order("owner", namespace, plane=plane), spec)
@@ -85,7 +85,7 @@ def test_edit_that_releases_a_name_signals_the_waiting_order_once_the_resource_i
     house = House()
     condition = {"type": "Some", "status": "False", "reason": collision_reasons(REGISTRY[ENTRY.kind])[0]}
     waiter = with_spec(order("waiter"), {"serviceType": "dns"}) | {"status": {"conditions": [condition]}}
-    house.handler(ENTRY).listed([waiter])
+    house.handler(ENTRY).on_list_page([waiter])
     owner = order("owner", "team-b")
     house.handler(SERVICE).on_event("ADDED", ready(with_spec(owner, {"catalog": {"serviceType": "dns"}})))
     assert signalled(house) == "owner"
@@ -115,10 +115,10 @@ def test_every_kind_that_can_collide_declares_its_names():
 )
 def test_role_signals_only_the_orders_of_its_own_user_or_group(spec, expected):
     house = House()
-    house.handler(USER).listed([ready(with_spec(order(name), {"secret": COURSE})) for name in "abc"])
+    house.handler(USER).on_list_page([ready(with_spec(order(name), {"secret": COURSE})) for name in "abc"])
     roles = [with_spec(order(f"role-of-{name}"), of_user(name)) for name in "abc"]
     roles += [with_spec(order(f"role-of-group-{name}"), of_group(name)) for name in "abc"]
-    house.handler(ROLE).listed(roles)
+    house.handler(ROLE).on_list_page(roles)
 
     new = with_spec(order("new"), spec)
     for type_, body in (("ADDED", new), ("MODIFIED", ready(new)), ("DELETED", new)):

@@ -40,7 +40,13 @@ async def start(server: ScriptedApiServer, cluster: Cluster, release: str = "1",
     signaller.open = [ref(each["metadata"]["name"], each["metadata"]["namespace"]) for each in server.objects]
     signaller.open += [service() for _ in server.of("keystoneservices").objects]
     engine = Engine(
-        cluster, signaller, "c5c3-clusters", REGISTRY, rates=RateLimits(cold=1), namespace="own", release=release
+        cluster,
+        signaller,
+        "c5c3-clusters",
+        REGISTRY,
+        rates=RateLimits(cold_start_per_second=1),
+        namespace="own",
+        release=release,
     )
     async with running(engine):
         await asyncio.sleep(seconds)

@@ -36,7 +36,7 @@ class Site(House):
     def __init__(self, registry=None):
         super().__init__(*([registry] if registry else []))
         self.signaller = Recorder()
-        self.handler(kinds.CONTROL_PLANE).listed([plane()])
+        self.handler(kinds.CONTROL_PLANE).on_list_page([plane()])
 
     def put(self, body, kind=kinds.KEYSTONE_PROJECT):
         self.handler(kind).on_event("MODIFIED", body)

@@ -39,7 +39,7 @@ class Team(House):
         self.queue = WorkQueue(self._signaller, self.index)
         self._enqueue = self.queue.enqueue
         for kind, _ in ORDERS.values():
-            self.handler(kind).listed([])
+            self.handler(kind).on_list_page([])
 
     def create(self, *names):
         for name in names:
@@ -335,7 +335,7 @@ async def test_deleted_order_that_stays_without_children_signals_the_orders_that
     labels = {f"{prefix}-name": "credential", f"{prefix}-namespace": "team-a", f"{prefix}-cluster": ""}
     child = {"metadata": {"name": "credential-v1", "namespace": "openstack", "uid": "c", "labels": labels}}
     children = team.handler(kinds.KORC_APPLICATION_CREDENTIAL)
-    children.listed([child])
+    children.on_list_page([child])
     team.delete(*TEAM)
     for name in TEAM:
         team.report(name, "Deleting")

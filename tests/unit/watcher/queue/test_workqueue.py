@@ -56,19 +56,19 @@ async def test_first_event_signals_at_once_and_a_storm_is_coalesced(tower: Tower
     assert times[-1] >= end - 0.01, "the last news is never folded into a ring that had already gone"
 
 
-@pytest.mark.parametrize("tower", [RateLimits(fold=0.05, fold_child=0.4)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(min_interval=0.05, child_min_interval=0.4)], indirect=True)
 @clock.virtual
 async def test_child_events_are_coalesced_longer_and_do_not_delay_other_events(tower: Tower) -> None:
     began = time.monotonic()
-    tower.queue.enqueue([ref()], of_child=True)
+    tower.queue.enqueue([ref()], from_child=True)
     await until(lambda: len(tower.signaller.signals) == 1)
     assert tower.signaller.signals[0][0] == began, "nobody was rung before: at once"
-    tower.queue.enqueue([ref()], of_child=True)
+    tower.queue.enqueue([ref()], from_child=True)
     await asyncio.sleep(0.1)
-    tower.queue.enqueue([ref()], of_child=True)
+    tower.queue.enqueue([ref()], from_child=True)
     await until(lambda: len(tower.signaller.signals) == 2)
     assert tower.signaller.signals[1][0] - began == pytest.approx(0.4)
-    tower.queue.enqueue([ref()], of_child=True)
+    tower.queue.enqueue([ref()], from_child=True)
     tower.queue.enqueue([ref()])
     await until(lambda: len(tower.signaller.signals) == 3)
     assert tower.signaller.signals[2][0] - tower.signaller.signals[1][0] == pytest.approx(0.05)
@@ -77,33 +77,35 @@ async def test_child_events_are_coalesced_longer_and_do_not_delay_other_events(t
     assert not tower.queue.pending
 
 
-@pytest.mark.parametrize("tower", [RateLimits(fold=0.05, fold_child=0.3)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(min_interval=0.05, child_min_interval=0.3)], indirect=True)
 @clock.virtual
 async def test_events_that_matter_only_to_unready_orders_are_dropped_if_the_order_becomes_ready(tower: Tower) -> None:
     tower.queue.enqueue([ref(), ref("slow"), ref("both")])
     await until(lambda: len(tower.signaller.signals) == 3)
-    tower.queue.enqueue([ref(), ref("slow"), ref("both")], of_child=True, irrelevant_when_ready=True)
-    tower.queue.enqueue([ref("both")], of_child=True)
+    tower.queue.enqueue([ref(), ref("slow"), ref("both")], from_child=True, irrelevant_when_ready=True)
+    tower.queue.enqueue([ref("both")], from_child=True)
     for name, is_ready in (("reporting", True), ("slow", False), ("both", True)):
         tower.index.put(ref(name), ("openstack", "cp"), ready=is_ready)
     await until(lambda: not tower.queue.pending)
     assert [signalled for _, signalled, _ in tower.signaller.signals[3:]] == [ref("slow"), ref("both")]
 
 
-@pytest.mark.parametrize("tower", [RateLimits(fold=0.05, fold_child=0.3)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(min_interval=0.05, child_min_interval=0.3)], indirect=True)
 @clock.virtual
 async def test_pending_child_event_is_dropped_if_the_child_recovers_and_the_order_is_ready(tower: Tower) -> None:
     tower.queue.enqueue([ref(), ref("slow")])
     await until(lambda: len(tower.signaller.signals) == 2)
     for name in ("reporting", "slow"):
         tower.index.put(ref(name), ("openstack", "cp"), ready=True)
-        tower.queue.enqueue([ref(name)], of_child=True, origin=name)
-    tower.queue.enqueue([ref()], of_child=True, irrelevant_when_ready=True, origin="reporting")
+        tower.queue.enqueue([ref(name)], from_child=True, origin=name)
+    tower.queue.enqueue([ref()], from_child=True, irrelevant_when_ready=True, origin="reporting")
     await until(lambda: not tower.queue.pending)
     assert [signalled for _, signalled, _ in tower.signaller.signals[2:]] == [ref("slow")]
 
 
-@pytest.mark.parametrize("tower", [RateLimits(fold=0.05, fold_child=0.05, hold=2.0)], indirect=True)
+@pytest.mark.parametrize(
+    "tower", [RateLimits(min_interval=0.05, child_min_interval=0.05, max_child_delay=2.0)], indirect=True
+)
 @clock.virtual
 async def test_child_events_wait_until_their_order_has_a_current_status(tower: Tower) -> None:
     """The running reconciliation already watches the children. A signal would force a second one."""
@@ -111,7 +113,7 @@ async def test_child_events_wait_until_their_order_has_a_current_status(tower: T
     names = ("reporting", "waits", "silent", "edited")
     for name in names:
         tower.index.put(ref(name), plane, unreported=True)
-    tower.queue.enqueue(map(ref, names), of_child=True, irrelevant_when_ready=True)
+    tower.queue.enqueue(map(ref, names), from_child=True, irrelevant_when_ready=True)
     tower.queue.enqueue([ref("edited")])
     await until(lambda: tower.signaller.signalled == [ref("edited")])
     assert tower.signaller.signals[0][0] == began, "what people write does not wait"
@@ -130,7 +132,7 @@ async def test_child_events_wait_until_their_order_has_a_current_status(tower: T
 @clock.virtual
 async def test_event_that_arrives_while_temporal_refuses_a_droppable_signal_is_still_signalled(tower: Tower) -> None:
     tower.signaller.refusing, tower.signaller.slow = DOWN, 0.2
-    tower.queue.enqueue([ref()], of_child=True, irrelevant_when_ready=True)
+    tower.queue.enqueue([ref()], from_child=True, irrelevant_when_ready=True)
     await until(lambda: tower.signaller.tries == 1)
     tower.queue.enqueue([ref()])
     tower.index.put(ref(), ("openstack", "cp"), ready=True)
@@ -231,7 +233,7 @@ async def test_run_is_started_only_for_an_order_that_exists(tower: Tower) -> Non
     assert not tower.signaller.started(ref("gone"))
 
 
-@pytest.mark.parametrize("tower", [RateLimits(cold=20)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(cold_start_per_second=20)], indirect=True)
 @clock.virtual
 async def test_cold_start_signals_unconverged_orders_first_and_throttles_the_rest(tower: Tower) -> None:
     began = time.monotonic()
@@ -246,7 +248,7 @@ async def test_cold_start_signals_unconverged_orders_first_and_throttles_the_res
     assert tower.queue.backlog == 0
 
 
-@pytest.mark.parametrize("tower", [RateLimits(cold=20)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(cold_start_per_second=20)], indirect=True)
 @clock.virtual
 async def test_cold_start_signal_is_not_cancelled_by_irrelevant_events(tower: Tower) -> None:
     """The irrelevant event's object may be healthy, but changes made while no watcher ran are unknown."""
@@ -254,13 +256,13 @@ async def test_cold_start_signal_is_not_cancelled_by_irrelevant_events(tower: To
     for each in orders:
         tower.index.put(each, ("openstack", "cp"), ready=True)
     tower.queue.add_to_backlog([], orders)
-    tower.queue.enqueue([orders[2]], of_child=True, irrelevant_when_ready=True)
-    tower.queue.enqueue([orders[3]], of_child=True, irrelevant_when_ready=True, origin="its Project")
+    tower.queue.enqueue([orders[2]], from_child=True, irrelevant_when_ready=True)
+    tower.queue.enqueue([orders[3]], from_child=True, irrelevant_when_ready=True, origin="its Project")
     await until(lambda: not tower.queue.backlog and not tower.queue.pending)
     assert sorted(tower.signaller.signalled, key=lambda each: each.name) == orders
 
 
-@pytest.mark.parametrize("tower", [RateLimits(cold=5)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(cold_start_per_second=5)], indirect=True)
 @clock.virtual
 async def test_event_for_an_order_in_the_backlog_causes_only_one_signal(tower: Tower) -> None:
     tower.queue.add_to_backlog([], [ref(f"o{n}") for n in range(3)])
@@ -312,7 +314,7 @@ async def test_deletions_and_due_rotations_go_first_only_among_their_tenants_ord
     assert tower.signaller.signalled == [due, other, deleted, new]
 
 
-@pytest.mark.parametrize("tower", [RateLimits(cold=40)], indirect=True)
+@pytest.mark.parametrize("tower", [RateLimits(cold_start_per_second=40)], indirect=True)
 @clock.virtual
 async def test_cold_start_pauses_while_workers_have_a_backlog(tower: Tower) -> None:
     tower.signaller.queued = 100

@@ -19,7 +19,7 @@ LONG_AGO = NOW - timedelta(minutes=10)
 def is_woken(children, *conditions, resync=False, **meta):
     raw = {"metadata": {"name": "child", **meta}, "status": {"conditions": conditions}}
     seen = Observed(now=NOW, resync_at=NOW if resync else None)
-    return bool(children.controller.wake(parse_child(children.resource, raw), seen, removing=False))
+    return bool(children.controller.wake(parse_child(children.resource, raw), seen, is_teardown=False))
 
 
 @pytest.mark.parametrize("children", [USERS, DATABASES, FETCHES], ids=lambda each: each.resource.kind)

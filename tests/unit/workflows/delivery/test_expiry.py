@@ -20,7 +20,7 @@ def at(offset: timedelta) -> str:
 
 
 def expiry(kind: str, order: Body, *, deleted: bool = False) -> Expiry | None:
-    return expiry_of(REGISTRY[kind], order["spec"], order["status"], deleted=deleted)
+    return expiry_of(REGISTRY[kind], order["spec"], order["status"], is_deleted=deleted)
 
 
 def offsets(kind: str, order: Body) -> tuple[timedelta, timedelta] | None:

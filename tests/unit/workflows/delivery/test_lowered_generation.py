@@ -25,7 +25,7 @@ def test_credential_keeps_its_generation_and_counts_on_when_the_declared_one_is_
     story.reconcile() if when == "during the rotation" else story.settle()
     if when == "with the status lost":
         story.lose_status()
-    story.series = replace(story.series, declared=1)
+    story.series = replace(story.series, spec_generation=1)
     story.settle()
     assert story.status.generation == 5
     story.wait(10.5)
@@ -43,5 +43,5 @@ def test_password_keeps_its_generation_when_the_declared_one_is_lowered(lost: st
         live.put(user, *DONE, id_="u", resource={"appliedPasswordRef": secret})
     status = KeystoneUserStatus(password_generation=None if lost == "status" else 5)
     delivered = reference(SECRET, "team-a", "delivered")
-    wanted = schedule.wanted_generation(made, KeystoneUserSpec.model_validate(MINIMAL), status, delivered, live.seen)
+    wanted = schedule.desired_generation(made, KeystoneUserSpec.model_validate(MINIMAL), status, delivered, live.seen)
     assert wanted.lowest == 5

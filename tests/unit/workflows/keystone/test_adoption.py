@@ -74,7 +74,7 @@ def probed(kind: Kind = KORC_USER, resource: Body | None = None, **more: Any) ->
         probe=manifests.import_manifest(CHILDREN, kind, "child-probe", {"name": "ann"}),
         claim="claim",
         marks=MARKS,
-        wording=MessageParts(named="ann", where="Keystone"),
+        wording=MessageParts(title="ann", scope="Keystone"),
         **more,
     )
 
@@ -170,7 +170,7 @@ def test_user_is_shared_only_with_a_child_that_manages_it_under_its_real_name() 
 
 
 def test_adoption_collides_only_with_a_foreign_manager_beside_the_plane() -> None:
-    adopting = probed(adopt=True, same=lambda name, _: name == "ann")
+    adopting = probed(adopt=True, is_same_resource=lambda name, _: name == "ann")
     other = managed(KORC_USER, "other", name="ann")
     assert decide(adopting, foreign(other)).phase is Phase.COLLISION
     assert writes(decide(adopting, other)) == [(WriteOperation.CLAIM, "claim")]
@@ -290,20 +290,20 @@ def test_child_that_cannot_adopt_anything_new_is_updated_without_a_probe() -> No
 def test_korc_is_woken_without_an_import_only_if_it_can_neither_adopt_nor_overwrite() -> None:
     failing = retrying(since=ago(600))
     user = reporting(USER, failing)
-    assert waking.plain_wake_up(user, seen(), removing=True)
-    assert not waking.plain_wake_up(user, seen(), removing=False)
-    assert not waking.plain_wake_up(unreported(USER, failing), seen(), removing=True)
+    assert waking.plain_wake_up(user, seen(), is_teardown=True)
+    assert not waking.plain_wake_up(user, seen(), is_teardown=False)
+    assert not waking.plain_wake_up(unreported(USER, failing), seen(), is_teardown=True)
     for harmless in (deleting(user), reporting(managed(KORC_ROLE_ASSIGNMENT, "assignment"), failing)):
-        assert waking.plain_wake_up(harmless, seen(), removing=False)
+        assert waking.plain_wake_up(harmless, seen(), is_teardown=False)
         assert not waking.guarded_wake_up(harmless, seen())
 
 
 def test_rejected_password_is_sent_again_only_if_it_is_the_admins_and_has_worked_since() -> None:
     rejected = reporting(USER, retrying(LOGIN_REJECTED[0]["message"], since=ago(600)))
     as_user = with_spec(rejected, cloudCredentialsRef={"secretName": "mint-cloud"})
-    assert waking.guarded_wake_up(rejected, seen(admin_since=NOW))
+    assert waking.guarded_wake_up(rejected, seen(admin_ready_since=NOW))
     assert not waking.guarded_wake_up(rejected, seen())
-    assert not waking.guarded_wake_up(as_user, seen(admin_since=NOW))
+    assert not waking.guarded_wake_up(as_user, seen(admin_ready_since=NOW))
 
 
 def test_copying_tags_does_not_enable_a_project_that_korc_has_yet_to_disable() -> None:

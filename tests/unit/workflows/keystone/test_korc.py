@@ -29,12 +29,12 @@ from workflows.keystone.korc import (
     classify_wait,
     is_forced_retry_due,
     is_import_stalled,
+    is_up_to_date,
     latest_message,
     read_probe,
     reported_at,
     stopped_on_transient_error,
     terminal_error,
-    up_to_date,
 )
 from workflows.reconcile.observed import Observed
 
@@ -64,7 +64,7 @@ UNSEEN = "role assignment succeeded but could not be found in OpenStack"
 def test_child_is_up_to_date_only_if_available_at_its_current_generation(
     conditions: tuple[dict[str, Any], ...], expected: bool
 ) -> None:
-    assert up_to_date(korc(*conditions)) is expected
+    assert is_up_to_date(korc(*conditions)) is expected
 
 
 @pytest.mark.row("K01")

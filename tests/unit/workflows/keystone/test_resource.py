@@ -76,7 +76,7 @@ def decide_on(*there: Child, known: str = "") -> Decision:
 
 
 def acts(decision: Any) -> list[tuple[WriteOperation, str]]:
-    return [(write.act, write.name) for write in decision.writes]
+    return [(write.operation, write.name) for write in decision.writes]
 
 
 # -- a project --------------------------------------------------------------------------------------------------
@@ -84,7 +84,7 @@ def acts(decision: Any) -> list[tuple[WriteOperation, str]]:
 
 def test_a_project_is_created_with_a_tag_of_its_order() -> None:
     (create, drop) = decide_on(asked(*ABSENT)).writes
-    assert (create.act, create.name, drop.act, drop.name) == (
+    assert (create.operation, create.name, drop.operation, drop.name) == (
         WriteOperation.APPLY,
         PROJECT,
         WriteOperation.DELETE,
@@ -253,12 +253,12 @@ def test_user_gets_its_real_name_once_it_exists_and_is_ready_after_the_rename() 
     live = with_project_and_password()
     live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
     live.put(manifests.user_probe(live.reg, ACCOUNT), *ABSENT)
-    create = next(write for write in account_of(live).writes if write.act is WriteOperation.APPLY)
+    create = next(write for write in account_of(live).writes if write.operation is WriteOperation.APPLY)
     assert create.body["spec"]["resource"]["name"] == f"c5c3-new-{live.seen.uid}"
     live.drop(manifests.user_probe(live.reg, ACCOUNT))
     put_user(live, named=False, called="c5c3-new-former-uid", id_="u-1")
     (name,) = account_of(live).writes
-    assert (name.act, name.body["spec"]["resource"]["name"]) == (WriteOperation.APPLY, "images")
+    assert (name.operation, name.body["spec"]["resource"]["name"]) == (WriteOperation.APPLY, "images")
     assert name.body["metadata"]["annotations"][KEYSTONE_ID] == "u-1"
     put_user(live, called="c5c3-new-former-uid", id_="u-1", annotations={KEYSTONE_ID: "u-1"})
     assert (account_of(live).verdict.reason, account_of(live).writes) == ("WaitingForServiceAccounts", ())

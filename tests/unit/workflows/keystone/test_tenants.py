@@ -91,8 +91,8 @@ def test_children_have_the_expected_names_labels_and_bodies(cluster: str) -> Non
         (CREDENTIAL, credential.LAYOUT, ["application_credential_id", "application_credential_secret"]),
     ):
         delivery = backup.Delivery(layout, inputs(kind, cluster), children(kind, cluster), {})
-        check(delivery.push(), kind, "backup", given.backup(delivery.inputs.ref, "openstack"))
-        meta, stem = delivery.delivered["metadata"], f"c5c3.io/{kind.lower()}"
+        check(delivery.push_secret(), kind, "backup", given.backup(delivery.inputs.ref, "openstack"))
+        meta, stem = delivery.delivered_secret["metadata"], f"c5c3.io/{kind.lower()}"
         assert (meta["name"], layout.keys) == ("shop-credentials", ("clouds.yaml", *keys))
         assert meta["labels"] == {f"{stem}-name": "shop", f"{stem}-namespace": "team-a"}
 
@@ -108,13 +108,13 @@ def test_omitted_spec_fields_get_their_defaults(spec: Body) -> None:
 
 @pytest.mark.row("U02", "AC02")
 def test_login_documents_have_exactly_the_expected_bytes() -> None:
-    login = (clouds.Cloud.of(plane()), "owner", "Default", "p")
+    login = (clouds.Cloud.from_plane(plane()), "owner", "Default", "p")
     assert clouds.password_login(*login) == given.login(
         "openstack", username="owner", password="p", user_domain_name="Default"
     )
     assert clouds.password_login(*login, "shop").items() > given.scoped_login("openstack", "p").items()
     expected = given.login("openstack", application_credential_id="i", application_credential_secret="s")
-    assert clouds.credential_login(clouds.Cloud.of(plane()), "i", "s") == expected
+    assert clouds.credential_login(clouds.Cloud.from_plane(plane()), "i", "s") == expected
 
 
 @pytest.mark.row("U02", "AC02")
@@ -211,7 +211,7 @@ def test_next_password_generation_follows_the_spec_and_the_schedule(
     live.put(user.user(own, "shop", 4), *DONE, id_="id", resource={"appliedPasswordRef": own.name("password-v4")})
     live.put(passwords.secret(own, 4), data={"password": "x"})
     decision = decide(UserOrder(order), lambda _user, _seen: None, live.seen)
-    secrets = [(each.act, each.name) for each in decision.writes if each.kind == SECRET]
+    secrets = [(each.operation, each.name) for each in decision.writes if each.kind == SECRET]
     assert secrets == ([] if wanted == 4 else [(WriteOperation.CREATE, own.name(f"password-v{wanted}"))])
     upcoming = KeystoneUserStatus.model_validate(decision.fields).next_password_rotation
     assert upcoming == (None if hours_left is None else NOW + hours_left * HOUR)

@@ -268,9 +268,9 @@ def test_access_is_not_reported_as_taken_while_an_order_may_still_write() -> Non
     def phase(age: float, **tenant: Any) -> LockoutPhase:
         return decide.report_after_revoking(report(LockoutPhase.TAKING, age), [], decide.Tenant(**tenant), NOW).phase
 
-    assert phase(0, orders=(tenant_order(),)) is phase(0, unread="timeout") is LockoutPhase.TAKING
+    assert phase(0, orders=(tenant_order(),)) is phase(0, read_error="timeout") is LockoutPhase.TAKING
     assert phase(60, orders=(tenant_order(),), read_at=ago(50)) is LockoutPhase.TAKING
-    assert phase(60, orders=(tenant_order(),)) is phase(60, unread="timeout") is LockoutPhase.TAKEN
+    assert phase(60, orders=(tenant_order(),)) is phase(60, read_error="timeout") is LockoutPhase.TAKEN
 
 
 def test_lockout_stays_closed_without_a_plane() -> None:

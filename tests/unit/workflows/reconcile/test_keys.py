@@ -24,7 +24,7 @@ from workflows.api.meta import Meta
 from workflows.api.orders.keystoneapplicationcredential import AccessRule
 from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.api.plane_spec import AllowedProject
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import ChildManifests
 from workflows.declaration.kind import own_claim
 from workflows.delivery.backup import Delivery
 from workflows.keystone import projects
@@ -73,8 +73,8 @@ def plane(name: str = "cp", namespace: str = "openstack", domain: str = "", **sp
     return ControlPlane.model_validate({"metadata": {"name": name, "namespace": namespace}, "spec": spec})
 
 
-def children(order: OrderRef, over: ControlPlane | None = None) -> Manifests:
-    return Manifests(REGISTRY[order.kind].marks(order, "uid"), over or plane())
+def children(order: OrderRef, over: ControlPlane | None = None) -> ChildManifests:
+    return ChildManifests(REGISTRY[order.kind].marks(order, "uid"), over or plane())
 
 
 # -- keys -------------------------------------------------------------------------------------------------------------
@@ -95,7 +95,7 @@ def database_role(naming: Callable[[OrderRef, str], str]) -> Callable[..., str]:
 def backup_path(plane_namespace: str, cluster: str, namespace: str, name: str) -> object:
     order, over = ref(cluster, namespace, name, VHOST), plane(namespace=plane_namespace)
     inputs = StepInput(ref=order, order=ObservedOrder(uid="uid"), plane=over)
-    return Delivery(LAYOUT, inputs, children(order, over), {}).push()["spec"]["data"]
+    return Delivery(LAYOUT, inputs, children(order, over), {}).push_secret()["spec"]["data"]
 
 
 def broker_user(cluster: str, namespace: str, name: str, generation: str) -> str:
@@ -159,7 +159,7 @@ KEYS: Table = {
     "credential scope": lambda user, project, role: CredentialTerms.scope_digest.fget(
         SimpleNamespace(scope=(user, project, role))
     ),
-    "refused login": lambda document, roles: Login.digest(SimpleNamespace(grants=roles), document),
+    "refused login": lambda document, roles: Login.digest(SimpleNamespace(grants_version=roles), document),
     "inherited": lambda label, annotation: InheritedMetadata(labels={"a": label}, annotations={"a": annotation}).digest,
 }
 
@@ -243,7 +243,7 @@ def may_import(cluster: str, namespace: str, name: str, domain: str) -> bool:
 
 
 def owns(owner: OrderRef, other: OrderRef) -> bool:
-    return children(owner).marks.own(Meta(name="child", labels=children(other).marks.labels))
+    return children(owner).marks.owns(Meta(name="child", labels=children(other).marks.labels))
 
 
 MATCHERS: Table = {

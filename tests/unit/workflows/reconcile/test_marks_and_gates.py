@@ -47,7 +47,7 @@ from workflows.credentialrotation import decide as rotation
 from workflows.credentialrotation import targets
 from workflows.declaration import owners
 from workflows.delivery import backup, removal, store
-from workflows.delivery.secret import WantedSecret, decide_secret
+from workflows.delivery.secret import DesiredSecret, decide_secret
 from workflows.keystone import declared, ids, korc
 from workflows.keystoneuser import manifests as user
 from workflows.reconcile import unmanaged_children
@@ -62,9 +62,9 @@ PUSH = with_spec(synced(CHILDREN.child(PUSH_SECRET, "backup")), deletionPolicy="
 
 
 def test_marks_without_labels_or_an_owner_match_nothing() -> None:
-    assert not MARKS.delivered(Meta(name="any"))
+    assert not MARKS.owns_delivered_secret(Meta(name="any"))
     assert not MARKS.controls(Meta(name="any", owner_references=({"controller": True, "uid": ""},)))
-    assert replace(MARKS, also=((SECRET, "any"),)).own(Meta(name="any", labels=MARKS.labels))
+    assert replace(MARKS, unprefixed_children=((SECRET, "any"),)).owns(Meta(name="any", labels=MARKS.labels))
 
 
 @pytest.mark.parametrize("missing", MARKS.labels)
@@ -84,14 +84,14 @@ def test_secret_outside_the_planes_namespace_is_no_generation() -> None:
 def test_annotation_does_not_sweep_an_object_of_another_api_group() -> None:
     assert not decide_removal(
         (declared.USERS,), MARKS, PLANE, seen(annotated(secret("any"), {SWEPT_WITH: "User"}))
-    ).left
+    ).remaining
 
 
 def test_only_a_current_success_of_korc_counts() -> None:
     child = managed(KORC_USER, "user")
     unavailable = reporting(child, (condition("Available", "False", since=NOW),))
-    assert not korc.up_to_date(unavailable)
-    assert not korc.available(unavailable)
+    assert not korc.is_up_to_date(unavailable)
+    assert not korc.is_available(unavailable)
     assert not korc.was_just_fetched(unavailable, NOW)
     assert not korc.was_just_fetched(unreported(child), NOW)
     by_id = with_spec(child, **{"import": {"id": ID}})
@@ -118,11 +118,11 @@ def test_backup_is_deleted_with_its_push_secret_unless_the_store_was_released() 
 def test_credential_is_delivered_only_from_the_orders_own_source_and_after_its_backup() -> None:
     content = dict.fromkeys(user.LAYOUT.keys, "x")
     delivery = backup.Delivery(layout=user.LAYOUT, inputs=inputs(), children=CHILDREN, content=content, deadline=ago(1))
-    source = with_data(live(delivery.source), content)
+    source = with_data(live(delivery.source_secret), content)
     assert not backup.decide_delivery(delivery, seen(foreign(source))).writes
     assert not backup.decide_delivery(delivery, seen(deleting(source))).writes
     (push,) = backup.decide_delivery(delivery, seen(source)).writes
-    for status, expected in (("True", [ObjectKey.of(delivery.delivered)]), ("False", [])):
+    for status, expected in (("True", [ObjectKey.of(delivery.delivered_secret)]), ("False", [])):
         pushed = with_status(synced(push.body, status), synced_resource_version="2")
         assert [write.key for write in backup.decide_delivery(delivery, seen(source, pushed)).writes] == expected
 
@@ -138,7 +138,7 @@ def test_lockout_applies_to_its_namespace_until_this_request_is_undone() -> None
         lease["metadata"]["annotations"][lockout.REPORT] = lockout.LockoutReport(
             requested=requested, phase="Restored", entered=NOW
         ).text
-        return lockout.Lockout.of(lease)
+        return lockout.Lockout.from_lease(lease)
 
     assert with_report(ago(60)).revokes("openstack", "team-a", "")
     assert not with_report(NOW).revokes("openstack", "team-a", "")
@@ -198,7 +198,7 @@ def test_edited_list_item_is_a_difference() -> None:
 def test_outdated_source_is_rewritten_and_a_stopped_push_secret_is_replaced() -> None:
     content = dict.fromkeys(user.LAYOUT.keys, "x")
     delivery = backup.Delivery(layout=user.LAYOUT, inputs=inputs(), children=CHILDREN, content=content)
-    source = with_data(live(delivery.source), content)
+    source = with_data(live(delivery.source_secret), content)
     assert writes(backup.decide_delivery(delivery, seen(with_data(source, {})))) == [(WriteOperation.APPLY, "source")]
     (push,) = created(backup.decide_delivery(delivery, seen(source)))
     push = reporting(push, (condition("Ready", "False", "SourceDeleted"),))
@@ -210,21 +210,21 @@ def test_rotation_waits_for_a_credential_that_is_missing_or_being_deleted() -> N
     assert targets.account_target(service, PLANE, MARKS, managed(KORC_USER, "user"), {}).blocker
     assert not targets.admin_credential_target(
         PLANE, deleting(managed(KORC_APPLICATION_CREDENTIAL, "admin")), served=False
-    ).works
+    ).is_working
 
 
 def test_label_that_is_removed_from_the_order_is_removed_from_its_secret() -> None:
     body = CHILDREN.child(SECRET, "delivered")
-    wanted = WantedSecret(order=ORDER, marks=replace(MARKS, owner="uid-1"), body=body, data={}, credential_keys=())
+    wanted = DesiredSecret(order=ORDER, marks=replace(MARKS, owner_uid="uid-1"), body=body, data={}, credential_keys=())
     owner = {"controller": True, "uid": "uid-1"}
     labeled = with_meta(live(body), labels={**MARKS.labels, "shared": "true"}, owner_references=(owner,))
-    assert decide_secret(wanted, labeled, waiting="Waiting") is None
+    assert decide_secret(wanted, labeled, waiting_reason="Waiting") is None
     applied = {
         "manager": FIELD_MANAGER,
         "operation": "Apply",
         "fieldsV1": {"f:metadata": {"f:labels": {"f:shared": {}}}},
     }
-    decision = decide_secret(wanted, with_meta(labeled, managed_fields=(applied,)), waiting="Waiting")
+    decision = decide_secret(wanted, with_meta(labeled, managed_fields=(applied,)), waiting_reason="Waiting")
     assert decision is not None
     assert writes(decision) == [(WriteOperation.APPLY, "delivered")]
 
@@ -242,11 +242,11 @@ def test_user_with_its_real_name_does_not_count_as_unfinished() -> None:
 
 def test_rotation_is_requested_again_only_with_remint_and_an_existing_credential() -> None:
     begun = CredentialRotationStatus(last_triggered_generation=1, replaces="1")
-    target = targets.RotationTarget(title="", current="1", works=True, cause="")
-    missing = replace(target, missing=targets.false_verdict("Waiting", ""))
-    assert rotation.decide(CredentialRotationSpec(re_mint=True), 1, begun, target).request
-    assert not rotation.decide(CredentialRotationSpec(re_mint=True), 1, begun, missing).request
-    assert not rotation.decide(CredentialRotationSpec(), 1, begun, target).request
+    target = targets.RotationTarget(title="", current="1", is_working=True, cause="")
+    missing = replace(target, missing_verdict=targets.false_verdict("Waiting", ""))
+    assert rotation.decide(CredentialRotationSpec(re_mint=True), 1, begun, target).should_request
+    assert not rotation.decide(CredentialRotationSpec(re_mint=True), 1, begun, missing).should_request
+    assert not rotation.decide(CredentialRotationSpec(), 1, begun, target).should_request
 
 
 def test_secret_with_keystones_ca_is_watched() -> None:

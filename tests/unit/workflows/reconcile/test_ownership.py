@@ -16,7 +16,9 @@ from workflows.reconcile.ownership import OwnershipMarks, build_owner_references
 
 OURS = ownership_labels(order())
 PREFIX = "reporting-fa5e0ba7-project-"
-MARKS = OwnershipMarks(labels=OURS, prefix=PREFIX, also=((EXTERNAL_SECRET, "reporting-credentials"),), owner="uid-1")
+MARKS = OwnershipMarks(
+    labels=OURS, prefix=PREFIX, unprefixed_children=((EXTERNAL_SECRET, "reporting-credentials"),), owner_uid="uid-1"
+)
 
 
 def meta(labels: dict[str, str], name: str = f"{PREFIX}project", owner: str = "", controller: bool = True) -> Meta:
@@ -25,46 +27,46 @@ def meta(labels: dict[str, str], name: str = f"{PREFIX}project", owner: str = ""
 
 
 def test_an_object_is_ours_by_all_its_labels() -> None:
-    assert MARKS.own(meta(OURS))
-    assert MARKS.own(meta({**OURS, "app": "x"}))
+    assert MARKS.owns(meta(OURS))
+    assert MARKS.owns(meta({**OURS, "app": "x"}))
     for key in OURS:
-        assert not MARKS.own(meta({k: v for k, v in OURS.items() if k != key})), f"without {key}"
-        assert not MARKS.own(meta({**OURS, key: "other"}))
-    assert not MARKS.own(meta({}))
+        assert not MARKS.owns(meta({k: v for k, v in OURS.items() if k != key})), f"without {key}"
+        assert not MARKS.owns(meta({**OURS, key: "other"}))
+    assert not MARKS.owns(meta({}))
 
 
 def test_an_object_is_ours_by_its_controller_reference() -> None:
-    assert MARKS.own(meta({}, owner="uid-1"))
-    assert not MARKS.own(meta({}, owner="uid-2"))
-    assert not MARKS.own(meta({}, owner="uid-1", controller=False))
-    nobodys = replace(MARKS, owner="")
-    assert not nobodys.own(meta({}, owner="uid-1"))
+    assert MARKS.owns(meta({}, owner="uid-1"))
+    assert not MARKS.owns(meta({}, owner="uid-2"))
+    assert not MARKS.owns(meta({}, owner="uid-1", controller=False))
+    nobodys = replace(MARKS, owner_uid="")
+    assert not nobodys.owns(meta({}, owner="uid-1"))
 
 
 def test_same_named_order_elsewhere_does_not_own_our_objects() -> None:
     for other in (order(cluster="edge-1"), order(namespace="team-b"), order("reporting2")):
-        assert not MARKS.own(meta(ownership_labels(other)))
-        assert not replace(MARKS, labels=ownership_labels(other)).own(meta(OURS))
+        assert not MARKS.owns(meta(ownership_labels(other)))
+        assert not replace(MARKS, labels=ownership_labels(other)).owns(meta(OURS))
 
 
 def test_restored_delivered_secret_is_ours_by_its_labels() -> None:
     """A restored object has no owner references. An object with another controller is foreign."""
     beside = {key: value for key, value in OURS.items() if not key.endswith("-cluster")}
-    marks = replace(MARKS, beside=beside, also=((SECRET, "reporting-credentials"),))
-    assert marks.own(meta(beside, "reporting-credentials"))
-    assert not marks.own(meta(beside, "reporting-credentials", owner="uid-2"))
-    assert not marks.own(meta(beside, f"{PREFIX}project")), "what lies beside the plane has all labels"
-    assert not marks.own(meta({}, "reporting-credentials"))
+    marks = replace(MARKS, delivered_secret_labels=beside, unprefixed_children=((SECRET, "reporting-credentials"),))
+    assert marks.owns(meta(beside, "reporting-credentials"))
+    assert not marks.owns(meta(beside, "reporting-credentials", owner="uid-2"))
+    assert not marks.owns(meta(beside, f"{PREFIX}project")), "what lies beside the plane has all labels"
+    assert not marks.owns(meta({}, "reporting-credentials"))
 
 
 def test_object_left_with_only_its_namespace_as_owner_is_still_ours() -> None:
     """What CobaltCore made has no labels, and only the namespace is left as its owner."""
     left = Meta(name=f"{PREFIX}backup", owner_references=({"kind": "Namespace", "uid": "n"},))
-    assert MARKS.own(left)
+    assert MARKS.owns(left)
     others = dict.fromkeys(OURS, "another")
-    assert not MARKS.own(left.model_copy(update={"labels": others}))
+    assert not MARKS.owns(left.model_copy(update={"labels": others}))
     controlled = (*left.owner_references, {"uid": "uid-2", "controller": True})
-    assert not MARKS.own(left.model_copy(update={"owner_references": controlled}))
+    assert not MARKS.owns(left.model_copy(update={"owner_references": controlled}))
 
 
 def test_owner_references_include_the_namespace_if_its_uid_is_known() -> None:
@@ -75,12 +77,12 @@ def test_owner_references_include_the_namespace_if_its_uid_is_known() -> None:
 
 
 def test_cleanup_selects_only_objects_with_both_our_labels_and_a_matching_name() -> None:
-    assert MARKS.sweeps(KORC_PROJECT, meta(OURS))
-    assert MARKS.sweeps(EXTERNAL_SECRET, meta(OURS, "reporting-credentials"))
-    assert not MARKS.sweeps(SECRET, meta(OURS, "reporting-credentials"))
-    assert not MARKS.sweeps(KORC_PROJECT, meta(OURS, "reporting"))
-    assert not MARKS.sweeps(KORC_PROJECT, meta(OURS, f"x{PREFIX}project"))
-    assert not MARKS.sweeps(KORC_PROJECT, meta({}))
+    assert MARKS.may_sweep(KORC_PROJECT, meta(OURS))
+    assert MARKS.may_sweep(EXTERNAL_SECRET, meta(OURS, "reporting-credentials"))
+    assert not MARKS.may_sweep(SECRET, meta(OURS, "reporting-credentials"))
+    assert not MARKS.may_sweep(KORC_PROJECT, meta(OURS, "reporting"))
+    assert not MARKS.may_sweep(KORC_PROJECT, meta(OURS, f"x{PREFIX}project"))
+    assert not MARKS.may_sweep(KORC_PROJECT, meta({}))
 
 
 def test_message_about_a_foreign_object_names_the_object_and_the_remedy() -> None:

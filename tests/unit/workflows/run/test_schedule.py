@@ -29,13 +29,18 @@ def after(seconds):
         pytest.param(READY, {}, NextWait(), id="Ready waits for a signal"),
         pytest.param(READY, {"check_every": 600}, NextWait(600), id="Ready on a target cluster"),
         pytest.param(READY, {"paused": True}, NextWait(180), id="paused"),
-        pytest.param(waiting(), {}, NextWait(10, refresh=HALF_A_DAY), id="waiting for a controller"),
-        pytest.param(waiting(gated=True), {}, NextWait(180, refresh=HALF_A_DAY), id="waiting at a gate"),
+        pytest.param(waiting(), {}, NextWait(10, refresh_seconds=HALF_A_DAY), id="waiting for a controller"),
+        pytest.param(waiting(is_gated=True), {}, NextWait(180, refresh_seconds=HALF_A_DAY), id="waiting at a gate"),
         pytest.param(
-            waiting(), {"woken": WakeCause.REFRESH}, NextWait(180, refresh=HALF_A_DAY), id="waiting for hours"
+            waiting(),
+            {"wake_cause": WakeCause.REFRESH},
+            NextWait(180, refresh_seconds=HALF_A_DAY),
+            id="waiting for hours",
         ),
         pytest.param(waiting(None), {"check_every": 600}, NextWait(), id="refused for good"),
-        pytest.param(ReconcileResult(tearing_down=True, left=("a child",)), {}, NextWait(10), id="a deletion waits"),
+        pytest.param(
+            ReconcileResult(tearing_down=True, remaining=("a child",)), {}, NextWait(10), id="a deletion waits"
+        ),
         pytest.param(READY, {"pause": 5}, NextWait(5, is_backoff=True), id="a failure"),
     ],
 )
@@ -46,7 +51,7 @@ def test_each_result_of_a_reconciliation_gives_the_expected_next_wait(result, ci
 def test_pauses_double_up_to_a_minute_and_then_grow_with_the_age_of_the_failure():
     backoff, pauses = Backoff(), []
     for second in (0, 10, 30, 70, 900, 7200):
-        backoff = backoff.after_failure(after(second), counted=False)
+        backoff = backoff.after_failure(after(second), failure_counted=False)
         pauses.append(backoff.pause(after(second)))
     assert pauses == [10, 20, 40, 60, 300, 1800]
     assert (backoff.is_lasting(after(300)), backoff.is_lasting(after(301))) == (False, True)
@@ -54,20 +59,20 @@ def test_pauses_double_up_to_a_minute_and_then_grow_with_the_age_of_the_failure(
 
 
 def test_two_steps_that_fail_in_one_reconciliation_raise_the_backoff_only_once():
-    assert Backoff().after_failure(NOW, counted=False).after_failure(NOW, counted=True).pause(NOW) == 10
+    assert Backoff().after_failure(NOW, failure_counted=False).after_failure(NOW, failure_counted=True).pause(NOW) == 10
 
 
 def test_polls_do_not_slow_down_while_a_controller_is_being_prompted_to_retry():
     _, backoff = next_wait(waiting(), Backoff(), NOW)
-    _, backoff = next_wait(waiting(), backoff, NOW, woken=WakeCause.POLL)
-    assert next_wait(waiting(retried=True), backoff, after(1300), woken=WakeCause.POLL)[0].every == 10
+    _, backoff = next_wait(waiting(), backoff, NOW, wake_cause=WakeCause.POLL)
+    assert next_wait(waiting(retried=True), backoff, after(1300), wake_cause=WakeCause.POLL)[0].poll_seconds == 10
 
 
 def test_polls_without_progress_become_rarer_until_the_reason_changes():
     _, backoff = next_wait(waiting(), Backoff(), NOW)
-    _, backoff = next_wait(waiting(), backoff, NOW, woken=WakeCause.POLL)
-    assert next_wait(waiting(), backoff, after(1300), woken=WakeCause.POLL)[0].every == 500
-    assert next_wait(waiting(reason="Other"), backoff, after(1300), woken=WakeCause.POLL)[0].every == 10
+    _, backoff = next_wait(waiting(), backoff, NOW, wake_cause=WakeCause.POLL)
+    assert next_wait(waiting(), backoff, after(1300), wake_cause=WakeCause.POLL)[0].poll_seconds == 500
+    assert next_wait(waiting(reason="Other"), backoff, after(1300), wake_cause=WakeCause.POLL)[0].poll_seconds == 10
 
 
 def test_unreported_retry_of_an_error_is_allowed_only_if_it_ends_before_the_report_is_due():
@@ -79,8 +84,8 @@ def test_unreported_retry_of_an_error_is_allowed_only_if_it_ends_before_the_repo
 
 
 def test_long_pause_after_an_error_of_openbao_is_shown_as_the_latest_time():
-    assert poll_intervals.describe(1800, probed=True).endswith("at the latest in 1800 s")
-    assert poll_intervals.describe(1800, probed=False) == "next check in 1800 s"
+    assert poll_intervals.describe(1800, is_probed=True).endswith("at the latest in 1800 s")
+    assert poll_intervals.describe(1800, is_probed=False) == "next check in 1800 s"
 
 
 @pytest.mark.parametrize(("waited", "seconds"), [(10, 10), (90, 30), (160, 180), (900, 300), (86400, 600)])

@@ -58,24 +58,29 @@ class Permission:
 
 def needed_on_management(namespace: str) -> list[Permission]:
     """Returns every right that deploy/rbac/management.yaml grants, for a product that is installed in `namespace`."""
-    rights = _permissions_in_roles(_load_manifest("management"))
+    permissions = _permissions_in_roles(_load_manifest("management"))
     return list(
-        dict.fromkeys(replace(right, namespace=namespace) if right.namespace == _SYSTEM else right for right in rights)
+        dict.fromkeys(
+            replace(permission, namespace=namespace) if permission.namespace == _SYSTEM else permission
+            for permission in permissions
+        )
     )
 
 
-def needed_on_target(served: Sequence[str | None], keystones: Sequence[str]) -> list[Permission]:
+def needed_on_target(served_namespaces: Sequence[str | None], keystones: Sequence[str]) -> list[Permission]:
     """Returns the rights of deploy/rbac/target.yaml, in the namespaces that need them.
 
-    served     namespaces whose orders are served, None for all
-    keystones  namespaces of the Keystones placed on the cluster
+    served_namespaces  namespaces whose orders are served, None for all
+    keystones          namespaces of the Keystones placed on the cluster
     """
     roles = list(_load_manifest("target"))
     for_orders = list(_permissions_in_roles(role for role in roles if role["metadata"]["name"] != _KEYSTONE))
     for_keystones = list(_permissions_in_roles(role for role in roles if role["metadata"]["name"] == _KEYSTONE))
-    for_keystones += [right for right in for_orders if right.resource == "databases"]
-    needed = [replace(right, namespace=namespace or "") for namespace in served for right in for_orders]
-    needed += [replace(right, namespace=namespace) for namespace in keystones for right in for_keystones]
+    for_keystones += [permission for permission in for_orders if permission.resource == "databases"]
+    needed = [
+        replace(permission, namespace=namespace or "") for namespace in served_namespaces for permission in for_orders
+    ]
+    needed += [replace(permission, namespace=namespace) for namespace in keystones for permission in for_keystones]
     return list(dict.fromkeys(needed))
 
 
@@ -111,10 +116,12 @@ async def checks(cluster: Cluster, settings: CommandLineSettings, account: str, 
     user = prefix + account
     groups = ["system:serviceaccounts", f"system:serviceaccounts:{namespace}", "system:authenticated"]
     subject = None if caller_name == user else {"user": user, "groups": groups}
-    whose = f"ServiceAccount {namespace}/{account}"
+    subject_name = f"ServiceAccount {namespace}/{account}"
 
-    async def check(rights: list[Permission], manifest: str, values: str, *, is_printed: bool = True) -> list[Check]:
-        found = await check_permissions(AREA, cluster, rights, subject, whose, manifest, "")
+    async def check(
+        permissions: list[Permission], manifest: str, values: str, *, is_printed: bool = True
+    ) -> list[Check]:
+        found = await check_permissions(AREA, cluster, permissions, subject, subject_name, manifest, "")
         if all(each.state is not CheckState.FAIL for each in found):
             return found
         remedy = await _advice_to_restore(cluster, settings, account, manifest, values, is_printed=is_printed)
@@ -124,13 +131,13 @@ async def checks(cluster: Cluster, settings: CommandLineSettings, account: str, 
     if settings.serve_planes:
         # In planes.yaml, the rules for other API groups serve to create the secret store, so they are required only if
         # an OpenBao URL is configured.
-        rights = [
-            right
-            for right in _permissions_in_roles(_load_manifest("planes"))
-            if settings.planes_openbao_url or right.group == _OURS
+        permissions = [
+            permission
+            for permission in _permissions_in_roles(_load_manifest("planes"))
+            if settings.planes_openbao_url or permission.group == _OURS
         ]
         is_printed = not settings.planes_openbao_url
-        results += await check(rights, "deploy/rbac/planes.yaml", "planes.serve", is_printed=is_printed)
+        results += await check(permissions, "deploy/rbac/planes.yaml", "planes.serve", is_printed=is_printed)
     return list(dict.fromkeys(results))
 
 
@@ -160,10 +167,12 @@ async def _advice_to_restore(
     return f"{remedy} {without_helm}"
 
 
-async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], keystones: Sequence[str]) -> list[Check]:
+async def on_target(
+    area: str, cluster: Cluster, served_namespaces: Sequence[str | None], keystones: Sequence[str]
+) -> list[Check]:
     """Checks the registration's rights in the namespaces that it serves."""
     manifest = "deploy/rbac/target.yaml"
-    if None in served:
+    if None in served_namespaces:
         remedy = (
             f"list the managed namespaces in the `namespaces` key of Secret {cluster.name}. To grant access to all"
             " namespaces instead, set everyNamespace=true in your values, and upgrade the chart target-cluster-access"
@@ -176,12 +185,12 @@ async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], k
             f" {FILES / manifest} in that namespace. A recreated namespace also needs that upgrade. If the namespace"
             f" was deleted, remove it from the registration Secret {cluster.name} instead"
         )
-    rights = needed_on_target(served, keystones)
+    permissions = needed_on_target(served_namespaces, keystones)
     results = await check_permissions(
-        area, cluster, rights, None, f"the kubeconfig for {cluster.name}", manifest, remedy
+        area, cluster, permissions, None, f"the kubeconfig for {cluster.name}", manifest, remedy
     )
-    if served and served[0] and all(result.state is CheckState.OK for result in results):
-        results += await _namespace_deletion(area, cluster, served[0])
+    if served_namespaces and served_namespaces[0] and all(result.state is CheckState.OK for result in results):
+        results += await _namespace_deletion(area, cluster, served_namespaces[0])
     return results
 
 
@@ -202,42 +211,44 @@ async def _namespace_deletion(area: str, cluster: Cluster, namespace: str) -> li
 async def check_permissions(
     area: str,
     cluster: Cluster,
-    rights: list[Permission],
+    permissions: list[Permission],
     subject: Object | None,
-    whose: str,
+    subject_name: str,
     manifest: str,
     remedy: str,
 ) -> list[Check]:
     """Reports the rights that `subject` lacks, or that the caller lacks if `subject` is None.
 
-    whose     the subject's name in the report
-    manifest  the file that grants the rights
+    subject_name  the subject's name in the report
+    manifest      the file that grants the rights
     """
 
-    async def may(right: Permission) -> bool:
-        spec = {**(subject or {}), "resourceAttributes": right.attributes}
+    async def may(permission: Permission) -> bool:
+        spec = {**(subject or {}), "resourceAttributes": permission.attributes}
         answer = await cluster.create(_SUBJECT if subject else _SELF, {"metadata": {}, "spec": spec})
         return bool(answer["status"].get("allowed"))
 
     try:
-        answers = await in_batches(map(may, rights))
+        answers = await in_batches(map(may, permissions))
     except ClusterError as error:
         if error.status != 403:
             raise
         ask = "run `c5c3-orders doctor` with permission to create subjectaccessreviews, or in a worker pod"
-        return [warn(area, f"you are not allowed to check the permissions of {whose}", runs_elsewhere(ask))]
-    denied = [right for right, allowed in zip(rights, answers, strict=True) if not allowed]
+        return [warn(area, f"you are not allowed to check the permissions of {subject_name}", runs_elsewhere(ask))]
+    denied = [permission for permission, allowed in zip(permissions, answers, strict=True) if not allowed]
     if not denied:
-        return [ok(area, f"{whose} has all {len(rights)} permissions in {manifest}")]
-    return [fail(area, f"{whose} is not allowed to {phrase}", remedy) for phrase in _describe_permissions(denied)]
+        return [ok(area, f"{subject_name} has all {len(permissions)} permissions in {manifest}")]
+    return [
+        fail(area, f"{subject_name} is not allowed to {phrase}", remedy) for phrase in _describe_permissions(denied)
+    ]
 
 
-def _describe_permissions(rights: Sequence[Permission]) -> list[str]:
+def _describe_permissions(permissions: Sequence[Permission]) -> list[str]:
     """Returns texts such as `get, list secrets in namespace a, b`, one for each resource and set of verbs."""
     verbs_by_place: dict[tuple[str, str], list[str]] = {}
-    for right in rights:
-        resource = f"{right.resource}.{right.group}" if right.group else right.resource
-        verbs_by_place.setdefault((resource, right.namespace), []).append(right.verb)
+    for permission in permissions:
+        resource = f"{permission.resource}.{permission.group}" if permission.group else permission.resource
+        verbs_by_place.setdefault((resource, permission.namespace), []).append(permission.verb)
     namespaces_by_action: dict[str, list[str]] = {}
     for (resource, namespace), verbs in verbs_by_place.items():
         namespaces_by_action.setdefault(f"{', '.join(verbs)} {resource}", []).append(namespace)

@@ -31,7 +31,7 @@ _NETWORK_POLICY = (
 )
 
 
-async def checks(clusters: Clusters, registry: DeclaredKinds, installed: Installation | None) -> list[Check]:
+async def checks(clusters: Clusters, registry: DeclaredKinds, installation: Installation | None) -> list[Check]:
     names = await clusters.registered()
     if not names:
         return [ok(AREA, "no target cluster is registered")]
@@ -39,21 +39,24 @@ async def checks(clusters: Clusters, registry: DeclaredKinds, installed: Install
     # Ignore errors here, because the ControlPlane checks report them.
     with suppress(ClusterError):
         planes = await list_control_planes(clusters)
-    silent = installed.silent_clusters.split(",") if installed else []
+    silent_clusters = installation.silent_clusters.split(",") if installation else []
     results = await asyncio.gather(
-        *(catch_check_errors(AREA, _check_cluster(clusters, registry, name, planes, silent), name) for name in names)
+        *(
+            catch_check_errors(AREA, _check_cluster(clusters, registry, name, planes, silent_clusters), name)
+            for name in names
+        )
     )
     return [check for result in results for check in result]
 
 
-def deduplicate_orders(listed: OrderList, names: Sequence[str]) -> tuple[OrderList, list[Check]]:
+def deduplicate_orders(order_list: OrderList, names: Sequence[str]) -> tuple[OrderList, list[Check]]:
     """Removes duplicate orders of clusters that are registered twice, and reports those clusters.
 
     names  the registered clusters, oldest first; an order is served under the oldest name
     """
-    served = orders.first_of_each(listed.orders, names)
-    originals = tuple(order for order in listed.orders if order is served[order.uid])
-    copies = [order for order in listed.orders if order is not served[order.uid]]
+    served = orders.orders_by_uid(order_list.orders, names)
+    originals = tuple(order for order in order_list.orders if order is served[order.uid])
+    copies = [order for order in order_list.orders if order is not served[order.uid]]
     checks = []
     for name, older in dict.fromkeys((order.cluster, served[order.uid].cluster) for order in copies):
         text = f"{name} and {older} are the same cluster; its orders are reconciled under the name {older}"
@@ -62,11 +65,11 @@ def deduplicate_orders(listed: OrderList, names: Sequence[str]) -> tuple[OrderLi
             " delete the Secret that registers the other name"
         )
         checks.append(fail(AREA, text, remedy))
-    return listed.model_copy(update={"orders": originals}), checks
+    return order_list.model_copy(update={"orders": originals}), checks
 
 
 async def _check_cluster(
-    clusters: Clusters, registry: DeclaredKinds, name: str, planes: list[ControlPlane], silent: Sequence[str]
+    clusters: Clusters, registry: DeclaredKinds, name: str, planes: list[ControlPlane], silent_clusters: Sequence[str]
 ) -> list[Check]:
     try:
         cluster = await clusters.get(name)
@@ -89,7 +92,7 @@ async def _check_cluster(
         )
         return [fail(AREA, f"{name} is unreachable: {error}", remedy)]
     checks = [ok(AREA, f"connected to {name} as {caller}"), *await versions.check_kubernetes(cluster)]
-    if name in silent:
+    if name in silent_clusters:
         text = f"{name} responds to this command, but the operator cannot watch it, so its orders are not reconciled"
         remedy = f"check that the operator can reach its API server. {_NETWORK_POLICY}. The watcher's log has the error"
         checks.append(fail(AREA, text, remedy))
@@ -113,9 +116,9 @@ async def _check_cluster(
     return checks
 
 
-async def _missing_namespaces(cluster: Cluster, served: Sequence[str | None]) -> list[str]:
+async def _missing_namespaces(cluster: Cluster, served_namespaces: Sequence[str | None]) -> list[str]:
     """Returns the registered namespaces that do not exist."""
-    names = [name for name in served if name]
+    names = [name for name in served_namespaces if name]
     answers = await in_batches(namespaces.is_gone(cluster, name) for name in names)
     return [name for name, is_gone in zip(names, answers, strict=True) if is_gone]
 

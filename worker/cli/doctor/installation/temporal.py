@@ -61,7 +61,7 @@ async def checks(client: Client, settings: CommandLineSettings) -> list[Check]:
     return results + await check_other_task_queues(client, settings.task_queue)
 
 
-def not_named(namespace: str) -> Check:
+def report_not_configured(namespace: str) -> Check:
     """Returns the result "skipped" for an external Temporal whose address the user has not given."""
     command = f"kubectl -n {namespace} exec deployment/c5c3-orders-worker -- c5c3-orders doctor"
     return skip(AREA, f"Temporal is not checked without --temporal-address. To check it from a worker pod: {command}")
@@ -152,7 +152,7 @@ async def _check_workers(client: Client, task_queue: str) -> Check:
         queues = [event.workflow_task_scheduled_event_attributes.task_queue for event in events]
         own = next((queue for queue in reversed(queues) if queue.name), task_queue)
         before = max(map(_last_poll_time, [*polling, *await runs.pollers(client, own)]))
-        began = time.monotonic()
+        started_at = time.monotonic()
         try:
             await client.get_workflow_handle(run.id).query("describe", rpc_timeout=_ANSWER)
         except CannotOpen:
@@ -164,7 +164,7 @@ async def _check_workers(client: Client, task_queue: str) -> Check:
                 break
             message = error.message if isinstance(error, RPCError) else str(error)
             return fail(AREA, f"no worker responded to a query for {run.id} ({message}); {last}", _START)
-        text = f"workers are polling {task_queue} and responding ({time.monotonic() - began:.2f} s)"
+        text = f"workers are polling {task_queue} and responding ({time.monotonic() - started_at:.2f} s)"
         after = [*await runs.pollers(client, task_queue), *await runs.pollers(client, own)]
         names = ", ".join(sorted({_describe_poller(poller) for poller in after if _last_poll_time(poller) > before}))
         return ok(AREA, f"{text}: {names}" if names else text)
@@ -183,7 +183,7 @@ def _describe_poller(poller: PollerInfo) -> str:
 async def check_order_workflows(
     client: Client,
     task_queue: str,
-    listed: OrderList,
+    order_list: OrderList,
     *,
     listed_at: datetime | None = None,
     watcher_since: datetime | None = None,
@@ -195,39 +195,41 @@ async def check_order_workflows(
     """
     # Temporal's workflow list can be out of date, so the checks below confirm each mismatch by its workflow ID.
     started = {run.id: run.start_time async for run in client.list_workflows(_OPEN.format(task_queue))}
-    running = set(started)
-    served = [order for order in listed.orders if order.needs_run] + missed_turn(listed.orders)
-    backlog = await _startup_backlog(client, served, running, watcher_since)
-    checks = await _orders_without_run(client, served, running | backlog)
+    running_ids = set(started)
+    served_orders = [order for order in order_list.orders if order.needs_run] + missed_turn(order_list.orders)
+    backlog = await _startup_backlog(client, served_orders, running_ids, watcher_since)
+    checks = await _orders_without_run(client, served_orders, running_ids | backlog)
     if backlog:
-        text = f"the watcher has just started, and {len(backlog)} of {len(served)} orders have no workflow yet"
+        text = f"the watcher has just started, and {len(backlog)} of {len(served_orders)} orders have no workflow yet"
         checks.append(warn(AREA, text, "run `c5c3-orders doctor` again in a few minutes"))
     # Do not report recently started workflows as orphaned, because their orders may be newer than the order list.
     later = {run for run, start in started.items() if listed_at and start > listed_at - _CLOCK_SKEW}
-    checks += await _runs_without_order(client, listed, running - later)
-    return checks or [ok(AREA, f"all {len(served)} orders have a running workflow, and no workflow is orphaned")]
+    checks += await _runs_without_order(client, order_list, running_ids - later)
+    return checks or [ok(AREA, f"all {len(served_orders)} orders have a running workflow, and no workflow is orphaned")]
 
 
 async def _startup_backlog(
-    client: Client, served: Sequence[Order], running: set[str], since: datetime | None
+    client: Client, served_orders: Sequence[Order], running_ids: set[str], since: datetime | None
 ) -> set[str]:
     """Returns the workflow ids that a new watcher has not had the time to start in an empty Temporal."""
-    if since is None or datetime.now(UTC) > since + _WATCHER_START + len(served) * _START_OF_A_RUN:
+    if since is None or datetime.now(UTC) > since + _WATCHER_START + len(served_orders) * _START_OF_A_RUN:
         return set()
-    inherited = {order.ref.workflow_id for order in served if order.created and order.created <= since}
-    return {workflow_id for workflow_id in inherited - running if await _describe_workflow(client, workflow_id) is None}
+    inherited = {order.ref.workflow_id for order in served_orders if order.created and order.created <= since}
+    return {
+        workflow_id for workflow_id in inherited - running_ids if await _describe_workflow(client, workflow_id) is None
+    }
 
 
-async def _orders_without_run(client: Client, served: Sequence[Order], running: set[str]) -> list[Check]:
+async def _orders_without_run(client: Client, served_orders: Sequence[Order], running_ids: set[str]) -> list[Check]:
     remedy = (
         "the watcher restarts a canceled or terminated workflow within seconds. If it does not, check its /readyz"
         " endpoint and its logs. To stop an order, use `c5c3-orders pause`"
     )
     young_since = datetime.now(UTC) - _YOUNG
     checks = []
-    for order in served:
+    for order in served_orders:
         ref = order.ref
-        if ref.workflow_id in running or order.created is None or order.created >= young_since:
+        if ref.workflow_id in running_ids or order.created is None or order.created >= young_since:
             continue
         run = await _describe_workflow(client, ref.workflow_id)
         if run is None or not (run.close_time is None or _has_just_completed(run, order.created)):
@@ -238,22 +240,22 @@ async def _orders_without_run(client: Client, served: Sequence[Order], running: 
     return checks
 
 
-def _has_just_completed(run: WorkflowExecutionDescription, ordered: datetime) -> bool:
+def _has_just_completed(run: WorkflowExecutionDescription, ordered_at: datetime) -> bool:
     """True if the run has ended by itself since the orders were listed, which it does when its order is gone."""
     if run.status != WorkflowExecutionStatus.COMPLETED or run.close_time is None:
         return False
-    return run.close_time > max(ordered, datetime.now(UTC) - _LATELY)
+    return run.close_time > max(ordered_at, datetime.now(UTC) - _LATELY)
 
 
-async def _runs_without_order(client: Client, listed: OrderList, running: set[str]) -> list[Check]:
-    unread_clusters = {failure.cluster for failure in listed.unread}
+async def _runs_without_order(client: Client, order_list: OrderList, running_ids: set[str]) -> list[Check]:
+    unread_clusters = {failure.cluster for failure in order_list.unread}
     # If the registrations could not be read, treat every target cluster as unread.
-    if any(failure.what == TARGETS for failure in listed.unread):
-        unread_clusters |= {workflow_id.partition("@")[2] for workflow_id in running}
+    if any(failure.what == TARGETS for failure in order_list.unread):
+        unread_clusters |= {workflow_id.partition("@")[2] for workflow_id in running_ids}
     checks = []
-    for workflow_id in sorted(running - {order.ref.workflow_id for order in listed.orders}):
+    for workflow_id in sorted(running_ids - {order.ref.workflow_id for order in order_list.orders}):
         if workflow_id.startswith(f"{CONTROL_PLANE.kind}:"):
-            # Skip ControlPlane workflows, because `listed` contains no ControlPlanes. They are checked separately.
+            # Skip ControlPlane workflows, because `order_list` contains no ControlPlanes. They are checked separately.
             continue
         if _is_order_on_listed_cluster(workflow_id, unread_clusters) and await _is_open(client, workflow_id):
             command = f"{_workflow_command(client, 'signal', workflow_id)} --name resync"
@@ -276,10 +278,13 @@ async def _describe_workflow(client: Client, workflow_id: str) -> WorkflowExecut
         raise
 
 
-def _is_order_on_listed_cluster(workflow_id: str, unread: set[str]) -> bool:
-    """True if the workflow id belongs to an order on a cluster that was read. `unread` names the other clusters."""
+def _is_order_on_listed_cluster(workflow_id: str, unread_clusters: set[str]) -> bool:
+    """True if the workflow id belongs to an order on a cluster that was read.
+
+    `unread_clusters` names the other clusters.
+    """
     try:
         ref = OrderRef.parse(workflow_id)
     except ValueError:
         return False
-    return (ref.cluster or MANAGEMENT) not in unread
+    return (ref.cluster or MANAGEMENT) not in unread_clusters

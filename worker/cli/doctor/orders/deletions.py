@@ -61,7 +61,7 @@ async def without_namespace(clusters: Clusters, registry: DeclaredKinds, orders:
     return {key: places[key] for key, is_gone in zip(places, answers, strict=True) if is_gone}
 
 
-def force_deleted(places: Places) -> list[Check]:
+def force_deleted_orders(places: Places) -> list[Check]:
     """Reports each of the namespaces that `without_namespace` has found."""
     checks = []
     for (namespace, cluster), orders in places.items():
@@ -82,10 +82,10 @@ def force_deleted(places: Places) -> list[Check]:
     return checks
 
 
-def with_stranded_marked(listed: OrderList, places: Places) -> OrderList:
+def with_stranded_marked(order_list: OrderList, places: Places) -> OrderList:
     """Ignores the finalizer of the orders in `places`, so that no check reports them as stuck or without a run."""
     orders = tuple(
         order.model_copy(update={"finalized": False}) if (order.namespace, order.ref.cluster) in places else order
-        for order in listed.orders
+        for order in order_list.orders
     )
-    return listed.model_copy(update={"orders": orders})
+    return order_list.model_copy(update={"orders": orders})

@@ -31,18 +31,21 @@ async def checks(management: Cluster, orders: Sequence[Order], registry: Declare
         return []
 
     lockouts = await _read_lockouts(management)
-    dated = sorted((at, order.ref.workflow_id) for at, order in endangered if not _is_revoked(order, lockouts))
+    expiries = sorted((at, order.ref.workflow_id) for at, order in endangered if not _is_revoked(order, lockouts))
     warnings = []
-    if expiring := [(at, name) for at, name in dated if at > now]:
+    if expiring := [(at, name) for at, name in expiries if at > now]:
         warnings.append(_warning("credentials expire soon and have not been replaced", expiring))
-    if expired := [(at, name) for at, name in dated if at <= now]:
+    if expired := [(at, name) for at, name in expiries if at <= now]:
         warnings.append(_warning("credentials have expired", expired))
     return warnings
 
 
-def _warning(fact: str, dated: Sequence[tuple[datetime, str]]) -> Check:
-    earliest, first = dated[0]
-    text = f"delivered {fact}: {join_truncated([name for _, name in dated])}. The first one {describe_expiry(earliest)}"
+def _warning(summary: str, expiries: Sequence[tuple[datetime, str]]) -> Check:
+    earliest, first = expiries[0]
+    text = (
+        f"delivered {summary}: {join_truncated([name for _, name in expiries])}. The first one"
+        f" {describe_expiry(earliest)}"
+    )
     return warn(AREA, text, f"c5c3-orders explain {first}")
 
 
@@ -50,7 +53,7 @@ async def _read_lockouts(management: Cluster) -> list[Lockout]:
     # Ignore errors here, because the lockout check reports them.
     with suppress(ClusterError):
         leases = (await management.list(LEASE, labels=LABELS))["items"]
-        return list(filter(None, map(Lockout.of, leases)))
+        return list(filter(None, map(Lockout.from_lease, leases)))
     return []
 
 

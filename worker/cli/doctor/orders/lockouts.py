@@ -15,7 +15,7 @@ AREA = "orders"
 async def checks(management: Cluster) -> list[Check]:
     leases = (await management.list(LEASE, labels=LABELS))["items"]
     lockouts = [
-        lockout for lockout in map(Lockout.of, leases) if lockout and lockout.phase is not LockoutPhase.RESTORED
+        lockout for lockout in map(Lockout.from_lease, leases) if lockout and lockout.phase is not LockoutPhase.RESTORED
     ]
     if not lockouts:
         return []

@@ -69,13 +69,13 @@ def _needs_roles(order: Order) -> bool:
 class OptionalSystem(NamedTuple):
     """An operator that only some orders need.
 
-    resources  its kinds
-    disables   a text for the report that names the kinds of order that do not work without it
+    resources       its kinds
+    disabled_kinds  a text for the report that names the kinds of order that do not work without it
     """
 
     name: str
     resources: tuple[Kind, ...]
-    disables: str
+    disabled_kinds: str
     needed_by: Callable[[Order], bool]
     remedy: str
 
@@ -118,38 +118,42 @@ SYSTEMS = (
 OPTIONAL = frozenset({kinds.KORC_REGION, *(resource for system in SYSTEMS for resource in system.resources)})
 
 
-def checks(unserved: Collection[Kind], orders: Sequence[Order]) -> list[Check]:
-    """Returns one result for each system that lacks a CRD. `unserved` are the kinds that the cluster lacks."""
+def checks(missing_crds: Collection[Kind], orders: Sequence[Order]) -> list[Check]:
+    """Returns one result for each system that lacks a CRD. `missing_crds` are the kinds that the cluster lacks."""
     results = []
     for system in SYSTEMS:
-        missing = [kind for kind in system.resources if kind in unserved]
+        missing = [kind for kind in system.resources if kind in missing_crds]
         if not missing:
             continue
-        needing = list(filter(system.needed_by, orders))
+        dependent_orders = list(filter(system.needed_by, orders))
         # Warn about a missing RoleAssignment CRD even if no order uses it yet, because the first team will need it.
-        if missing == [kinds.KORC_ROLE_ASSIGNMENT] and not needing:
+        if missing == [kinds.KORC_ROLE_ASSIGNMENT] and not dependent_orders:
             results.append(warn(AREA, role_assignment.NO_LOGINS, system.remedy))
         elif len(missing) == len(system.resources):
-            fact = f"{system.name} is not installed"
-            results.append(report_missing_system(AREA, fact, system.disables, needing, system.remedy, system.name))
+            summary = f"{system.name} is not installed"
+            results.append(
+                report_missing_system(
+                    AREA, summary, system.disabled_kinds, dependent_orders, system.remedy, system.name
+                )
+            )
         else:
             names = ", ".join(f"{kind.kind} ({kind.api_version})" for kind in missing)
-            fact = f"{system.name} is missing the CRDs for {names}"
-            results.append(report_missing_system(AREA, fact, system.disables, needing, system.remedy))
+            summary = f"{system.name} is missing the CRDs for {names}"
+            results.append(report_missing_system(AREA, summary, system.disabled_kinds, dependent_orders, system.remedy))
     return results
 
 
 def report_missing_system(
-    area: str, fact: str, disables: str, needing: Sequence[Order], remedy: str, system: str = ""
+    area: str, summary: str, disabled_kinds: str, dependent_orders: Sequence[Order], remedy: str, system: str = ""
 ) -> Check:
-    """Returns the result for a missing system: a failure if some orders are `needing` it, and otherwise a warning.
+    """Returns the result for a missing system: a failure if there are `dependent_orders`, and otherwise a warning.
 
     system  its name, if all of it is missing
     """
-    text = f"{fact}, which disables {disables}"
-    if not needing:
+    text = f"{summary}, which disables {disabled_kinds}"
+    if not dependent_orders:
         return Check(area=area, state=CheckState.WARN, text=f"{text}; no order needs it", unneeded=system)
-    names = join_truncated([order.ref.workflow_id for order in needing], 1)
+    names = join_truncated([order.ref.workflow_id for order in dependent_orders], 1)
     return fail(area, f"{text}; it is needed by {names}", remedy)
 
 

@@ -26,33 +26,33 @@ _LONG_WAIT = timedelta(minutes=5)
 
 def checks(orders: Sequence[Order], registry: DeclaredKinds) -> list[Check]:
     """Returns one warning for each cause and not for each order, because an outage concerns many orders."""
-    served = [order for order in orders if order.kind in registry.resources]
-    unanswered = [order for order in served if _waits_for_keystone(order, registry[order.kind])]
-    unrotated = [order for order in served if waits_for_rotation(order, registry[order.kind])]
+    served_orders = [order for order in orders if order.kind in registry.resources]
+    unanswered = [order for order in served_orders if _waits_for_keystone(order, registry[order.kind])]
+    unrotated = [order for order in served_orders if waits_for_rotation(order, registry[order.kind])]
     warnings = []
     if unanswered:
         warnings.append(_warning("Keystone is not responding to K-ORC's requests for", unanswered))
     if unrotated:
         warnings.append(_warning("a requested rotation has not replaced the credential of", unrotated))
-    if frozen := [order for order in served if is_frozen(order)]:
-        fact = (
+    if frozen := [order for order in served_orders if is_frozen(order)]:
+        summary = (
             "some orders are frozen, because their ControlPlane does not allow them."
             " Nothing is created, rotated or repaired for:"
         )
-        warnings.append(_warning(fact, frozen))
-    if paused := [order.ref.workflow_id for order in served if _has_own_pause(order)]:
+        warnings.append(_warning(summary, frozen))
+    if paused := [order.ref.workflow_id for order in served_orders if _has_own_pause(order)]:
         text = f"these orders are paused, so nothing is rotated or repaired: {join_truncated(paused)}"
         warnings.append(warn(AREA, text, f"c5c3-orders unpause {paused[0]}"))
     named = {order.ref for order in (*unanswered, *frozen)}
-    if failing := [order for order in served if order.ref not in named and _needs_platform_team(order)]:
-        fact = "these orders are failing, or have been waiting for the platform team for over five minutes:"
-        warnings.append(_warning(fact, failing, f". The first one reports {failing[0].cause}"))
+    if failing := [order for order in served_orders if order.ref not in named and _needs_platform_team(order)]:
+        summary = "these orders are failing, or have been waiting for the platform team for over five minutes:"
+        warnings.append(_warning(summary, failing, f". The first one reports {failing[0].cause}"))
     return warnings
 
 
-def _warning(fact: str, orders: Sequence[Order], detail: str = "") -> Check:
+def _warning(summary: str, orders: Sequence[Order], detail: str = "") -> Check:
     names = [order.ref.workflow_id for order in orders]
-    return warn(AREA, f"{fact} {join_truncated(names)}{detail}", f"c5c3-orders explain {names[0]}")
+    return warn(AREA, f"{summary} {join_truncated(names)}{detail}", f"c5c3-orders explain {names[0]}")
 
 
 def _has_own_pause(order: Order) -> bool:
@@ -88,7 +88,7 @@ def _needs_platform_team(order: Order) -> bool:
 
 def _waits_for_keystone(order: Order, kind: OrderKind) -> bool:
     """True if a condition quotes an error of K-ORC which shows that Keystone does not answer."""
-    if not any(children.resource.group == KORC_GROUP for children in kind.children):
+    if not any(declaration.resource.group == KORC_GROUP for declaration in kind.children):
         return False
     conditions = conditions_of(order.raw)
     if any(condition.reason.endswith("Error") for condition in conditions):

@@ -25,7 +25,7 @@ async def checks(management: Cluster, ref: BrokerRef) -> list[Check]:
         command = ref.command("rabbitmqctl", "cluster_status")
         return [skip(AREA, f"{ref} was not checked for missing nodes: {error}. To list its nodes: {command}")]
 
-    replicas = located.bus.cluster.spec.get("replicas", 1)
+    replicas = located.cluster.cluster.spec.get("replicas", 1)
     running = sorted(name for name, is_running in nodes.items() if is_running)
     if len(running) == replicas:
         return [ok(AREA, f"{ref} has as many running nodes as spec.replicas ({replicas})")]

@@ -68,7 +68,7 @@ async def vhost_objects(management: Cluster) -> Vhosts:
 def brokers_in_use(planes: Sequence[ControlPlane], vhosts: Vhosts) -> list[BrokerRef]:
     """Returns the brokers of the ControlPlanes, and previous brokers on which their orders still have a vhost."""
     namespaces = {plane.namespace for plane in planes}
-    current = {ref for ref in map(brokers.of_plane, planes) if ref}
+    current = {ref for ref in map(brokers.broker_of_plane, planes) if ref}
     return sorted(current | {ref for ref in vhosts if ref.namespace in namespaces})
 
 
@@ -95,10 +95,12 @@ async def checks(management: Cluster, refs: Sequence[BrokerRef], vhosts: Vhosts)
         # Exclude only Users that are known to be on another broker, because an unreachable RabbitmqCluster may refer to
         # this one.
         elsewhere = inventories.keys() - aliases
-        declared = {IssuedUser.of_child(child) for child in users if _broker_of(child) not in elsewhere}
-        ordered = {name: child for alias in aliases for name, child in vhosts.get(alias, {}).items()}
+        declared_users = {IssuedUser.from_child(child) for child in users if _broker_of(child) not in elsewhere}
+        ordered_vhosts = {name: child for alias in aliases for name, child in vhosts.get(alias, {}).items()}
         try:
-            results += await _check_broker(management, ref, inventory, set(filter(None, declared)), ordered)
+            results += await _check_broker(
+                management, ref, inventory, set(filter(None, declared_users)), ordered_vhosts
+            )
         except Unreachable as error:
             results += _report_skipped(ref, error)
     return results
@@ -108,21 +110,24 @@ async def _check_broker(
     management: Cluster,
     ref: BrokerRef,
     before: _BrokerInventory,
-    declared: set[IssuedUser],
-    ordered: Mapping[str, Child],
+    declared_users: set[IssuedUser],
+    ordered_vhosts: Mapping[str, Child],
 ) -> list[Check]:
-    """Reports the issued users that are not `declared`. `ordered` has the Vhost objects for this broker."""
-    undeclared = _issued_users(before, ordered) - declared
+    """Reports the issued users that are not in `declared_users`.
+
+    `ordered_vhosts` has the Vhost objects for this broker.
+    """
+    undeclared = _issued_users(before, ordered_vhosts) - declared_users
     after = await _read_inventory(management, ref) if undeclared else before
-    undeclared &= _issued_users(after, ordered)
+    undeclared &= _issued_users(after, ordered_vhosts)
     if not undeclared:
         return [ok(AREA, f"{ref} has no revoked users")]
 
-    newest = {user.vhost: user.generation for user in sorted(declared)}
+    newest = {user.vhost: user.generation for user in sorted(declared_users)}
     deletable = []
     doubtful = []
     for user in sorted(undeclared):
-        vhost = ordered.get(user.vhost)
+        vhost = ordered_vhosts.get(user.vhost)
         if after.permissions[user.name] != {user.vhost}:
             doubtful.append(_warn_of_other_vhosts(ref, user))
         elif vhost is not None and user.generation > max(newest.get(user.vhost, 0), read_revoked_generation(vhost)):
@@ -135,12 +140,12 @@ async def _check_broker(
     return [*(_warn_of_revoked(ref, deletable[start : start + _USERS_PER_COMMAND]) for start in starts), *doubtful]
 
 
-def _issued_users(inventory: _BrokerInventory, ordered: Collection[str]) -> set[IssuedUser]:
+def _issued_users(inventory: _BrokerInventory, ordered_vhosts: Collection[str]) -> set[IssuedUser]:
     """Returns the users that can open the vhost after which they are named, if that vhost is ours.
 
-    A vhost from CobaltCore has no tag while its order exists, so the `ordered` vhosts count too.
+    A vhost from CobaltCore has no tag while its order exists, so `ordered_vhosts` count too.
     """
-    ours = inventory.tagged.union(ordered)
+    ours = inventory.tagged.union(ordered_vhosts)
     users = filter(None, map(IssuedUser.parse, inventory.permissions))
     return {user for user in users if user.vhost in ours and user.vhost in inventory.permissions[user.name]}
 
@@ -149,7 +154,7 @@ async def _read_inventory(management: Cluster, ref: BrokerRef) -> _BrokerInvento
     async with brokers.connect(management, ref) as (located, api):
         identity = (await api.cluster_id(), frozenset(await api.nodes()))
         return _BrokerInventory(
-            located.bus.management_url, identity, await api.vhosts_tagged(TAG), await api.permissions()
+            located.cluster.management_url, identity, await api.vhosts_tagged(TAG), await api.permissions()
         )
 
 

@@ -44,7 +44,7 @@ class Unreachable(Exception):
         self.gone = gone
 
 
-def of_plane(plane: ControlPlane) -> BrokerRef | None:
+def broker_of_plane(plane: ControlPlane) -> BrokerRef | None:
     messaging = plane.spec.infrastructure.messaging
     if messaging is None or not messaging.cluster_ref.name:
         return None
@@ -60,7 +60,7 @@ async def connect(
         located = await broker.find(management, *ref)
     except broker.BrokerLookupError as error:
         raise Unreachable(str(error).removesuffix("."), gone=error.gone) from None
-    if _is_service(located.bus.management_url) and "KUBERNETES_SERVICE_HOST" not in os.environ:
+    if _is_service(located.cluster.management_url) and "KUBERNETES_SERVICE_HOST" not in os.environ:
         # Outside the cluster, the Service name could resolve to another server, which would receive the admin password.
         raise Unreachable("its management API is reachable only from inside the cluster")
     try:
@@ -71,7 +71,7 @@ async def connect(
 
 
 async def checks(management: Cluster, plane: ControlPlane, orders: Sequence[Order]) -> list[Check]:
-    ref = of_plane(plane)
+    ref = broker_of_plane(plane)
     has_vhosts = any(order.kind == RABBITMQ_VHOST.kind and order.control_plane == plane.key for order in orders)
     if not has_vhosts or ref is None:
         return []

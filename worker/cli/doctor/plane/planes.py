@@ -190,7 +190,7 @@ async def _check_admin_credential(clusters: Clusters, plane: ControlPlane) -> li
             )
     raw = await clusters.management.get(KORC_DOMAIN, plane.namespace, plane.domain_handle)
     domain = parse_child(KORC_DOMAIN, raw) if raw else None
-    if domain is None or not korc.up_to_date(domain):
+    if domain is None or not korc.is_up_to_date(domain):
         message = korc.latest_message(domain) if domain else "it does not exist"
         text = f"{plane.key}: the import of its admin domain, Domain {plane.domain_handle}, is not Available: {message}"
         checks.append(fail(AREA, text, "check that K-ORC is running and can reach Keystone"))
@@ -206,7 +206,7 @@ async def _check_application_credential(clusters: Clusters, plane: ControlPlane)
     if record is None or record.has_password:
         return []
     try:
-        async with stored_credential.korcs_cloud(
+        async with stored_credential.korc_admin_cloud(
             clusters.management, probed_login.with_verified_credential(plane, record)
         ) as cloud:
             # Skip the check if the Secret was changed to contain a password after the operator last probed it.
@@ -240,8 +240,8 @@ async def _check_database(clusters: Clusters, plane: ControlPlane) -> list[Check
         checks.append(_report_not_onboarded(plane))
     name = plane.database.cluster_ref.name
     try:
-        keystone = await clusters.get(plane.keystone_cluster)
-        server = await keystone.get(MARIADB, plane.keystone_namespace, name)
+        keystone_cluster = await clusters.get(plane.keystone_cluster)
+        server = await keystone_cluster.get(MARIADB, plane.keystone_namespace, name)
         message = "it does not exist" if server is None else not_ready(server)
         if message:
             text = f"{plane.key}: MariaDB {plane.keystone_namespace}/{name} is not Ready: {message}"

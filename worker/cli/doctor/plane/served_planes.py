@@ -24,24 +24,24 @@ PROBE_DEADLINE = timedelta(minutes=5)
 """How long a busy K-ORC may take to answer a probe. The alert C5C3KORCNotResponding has the same threshold."""
 
 
-async def checks(management: Cluster, installed: Installation | None, now: datetime) -> list[Check]:
+async def checks(management: Cluster, installation: Installation | None, now: datetime) -> list[Check]:
     """Returns only failures. If the Lease does not record the served namespaces, every namespace counts as served."""
-    served = installed.plane_namespaces if installed else None
+    served_namespaces = installation.plane_namespaces if installation else None
     results = []
     for raw in (await management.list(CONTROL_PLANE))["items"]:
         plane = ControlPlane.model_validate(raw)
         if not eligibility.has_our_status(raw) or plane.metadata.deletion_timestamp:
             continue
-        if served is not None and plane.namespace not in served:
-            results.append(_report_unserved(plane, served))
+        if served_namespaces is not None and plane.namespace not in served_namespaces:
+            results.append(_report_unserved(plane, served_namespaces))
         elif not plane.paused:
             results += _check_ready(plane)
             results += await _check_probes(management, plane, now)
     return results
 
 
-def _report_unserved(plane: ControlPlane, served: frozenset[str]) -> Check:
-    complete = ", ".join(sorted({*served, plane.namespace}))
+def _report_unserved(plane: ControlPlane, served_namespaces: frozenset[str]) -> Check:
+    complete = ", ".join(sorted({*served_namespaces, plane.namespace}))
     remedy = (
         f"{settings.manage_namespace_hint(plane.namespace)}. Helm replaces the whole list, so include the namespaces"
         f" that are served now: {complete}"

@@ -33,22 +33,22 @@ def checks(raw: Object) -> list[Check]:
     ]
 
 
-def _misspelled_fields(written: object, parsed: object, path: str) -> Iterator[tuple[str, str]]:
-    """Yields the path of each misspelt field in `written`, and the name that was probably meant.
+def _misspelled_fields(raw_value: object, parsed: object, path: str) -> Iterator[tuple[str, str]]:
+    """Yields the path of each misspelt field in `raw_value`, and the name that was probably meant.
 
-    parsed  the model that `written` was parsed into, which knows the valid names
+    parsed  the model that `raw_value` was parsed into, which knows the valid names
     """
-    if isinstance(written, list) and isinstance(parsed, tuple):
-        for item, parsed_item in zip(written, parsed, strict=False):
+    if isinstance(raw_value, list) and isinstance(parsed, tuple):
+        for item, parsed_item in zip(raw_value, parsed, strict=False):
             yield from _misspelled_fields(item, parsed_item, f"{path}[]")
-    if not isinstance(written, dict) or not isinstance(parsed, BaseModel):
+    if not isinstance(raw_value, dict) or not isinstance(parsed, BaseModel):
         return
     if isinstance(parsed, Quotas | QuotaEndpoints):
         # The check of quotas reports every unknown service, and not only a similar one.
         return
     attributes = {field.alias or name: name for name, field in type(parsed).model_fields.items()}
-    unset = [name for name in attributes if name not in written]
-    for name, value in written.items():
+    unset = [name for name in attributes if name not in raw_value]
+    for name, value in raw_value.items():
         if name in attributes:
             yield from _misspelled_fields(value, getattr(parsed, attributes[name]), f"{path}.{name}")
         elif close := difflib.get_close_matches(name, unset, 1, _SIMILARITY):

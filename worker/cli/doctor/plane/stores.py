@@ -36,17 +36,17 @@ _WITHOUT_OPENBAO = (
 
 async def checks(management: Cluster, planes: list[ControlPlane], orders: Sequence[Order]) -> list[Check]:
     """Checks the stores and their OpenBao. If no plane has a store, OpenBao counts as absent."""
-    needing = list(filter(systems.needs_store, orders))
+    dependent_orders = list(filter(systems.needs_store, orders))
     with_store = [plane for plane in planes if await _has_store(management, plane)]
     if not with_store:
         fact = "no ControlPlane has a secret store for OpenBao"
         remedy = _advice_to_create_stores(planes)
         return [
             systems.report_missing_system(
-                AREA, fact, systems.STORE_DISABLES, needing, remedy, "a secret store for OpenBao"
+                AREA, fact, systems.STORE_DISABLES, dependent_orders, remedy, "a secret store for OpenBao"
             )
         ]
-    stores = [check for plane in planes for check in await _check_stores(management, plane, needing)]
+    stores = [check for plane in planes for check in await _check_stores(management, plane, dependent_orders)]
     return [*stores, *await _check_openbao_servers(management, with_store)]
 
 
@@ -75,7 +75,7 @@ async def _has_store(management: Cluster, plane: ControlPlane) -> bool:
     return False
 
 
-async def _check_stores(management: Cluster, plane: ControlPlane, needing: Sequence[Order]) -> list[Check]:
+async def _check_stores(management: Cluster, plane: ControlPlane, dependent_orders: Sequence[Order]) -> list[Check]:
     """Checks the cluster-wide secret store, or the store in each namespace that may register services."""
     ref = plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
@@ -88,13 +88,13 @@ async def _check_stores(management: Cluster, plane: ControlPlane, needing: Seque
     listed = await management.list(kind, name=ref["name"])
     stores = {store["metadata"].get("namespace", ""): store for store in listed["items"]}
 
-    def subject(of: Sequence[str]) -> str:
-        names = [f"{namespace}/{ref['name']}".removeprefix("/") for namespace in of]
+    def subject(namespaces: Sequence[str]) -> str:
+        names = [f"{namespace}/{ref['name']}".removeprefix("/") for namespace in namespaces]
         return f"{plane.key}: {kind.kind} {join_truncated(names)}"
 
     checks = []
     if missing := [namespace for namespace in namespaces if namespace not in stores]:
-        own = [order for order in needing if order.control_plane == plane.key]
+        own = [order for order in dependent_orders if order.control_plane == plane.key]
         # All orders are affected if the cluster-wide store, or the one in the ControlPlane's namespace, is missing.
         hits_all = missing[0] in ("", plane.namespace)
         affected = [order for order in own if hits_all or order.namespace in missing]
