@@ -1,7 +1,12 @@
 """Sphinx configuration. The build needs no network."""
 
+import re
 import tomllib
 from pathlib import Path
+
+from docutils import nodes
+from sphinx.application import Sphinx
+from sphinx.search.en import SearchEnglish
 
 project = "c5c3-orders"
 release = tomllib.loads((Path(__file__).parents[1] / "pyproject.toml").read_text())["project"]["version"]
@@ -19,3 +24,22 @@ myst_enable_extensions = ["alert"]  # renders GitHub's `> [!WARNING]` as an admo
 myst_heading_anchors = 4
 nitpicky = True
 smartquotes_action = "q"  # dashes stay as they are, because they belong to options
+
+
+class SearchLanguage(SearchEnglish):
+    """Indexes "down", which Sphinx ignores by default, because readers search for "Temporal down"."""
+
+    stopwords = SearchEnglish.stopwords - {"down"}
+
+
+def register_previous_anchors(app: Sphinx, doctree: nodes.document) -> None:
+    """Lets pages link to an `<a id="…"></a>`, which keeps the previous anchor of a reworded heading."""
+    slugs = app.env.metadata[app.env.docname].setdefault("myst_slugs", {})
+    for html in doctree.findall(nodes.raw):
+        for anchor in re.findall(r'<a id="([\w-]+)">', html.astext()):
+            slugs[anchor] = (html.line, anchor, "")
+
+
+def setup(app: Sphinx) -> None:
+    app.add_search_language(SearchLanguage)
+    app.connect("doctree-read", register_previous_anchors)

@@ -21,7 +21,7 @@ import yaml
 from pydantic.fields import FieldInfo
 
 from docs.chart_values import parse_values
-from docs.reason_tables import reasons
+from docs.reason_sections import reasons
 from watcher.settings import WatcherSettings
 from worker.cli.__main__ import main as command_line
 from worker.cli.verbs import COMMON

@@ -1,5 +1,6 @@
 const FILE_NAME = /\.(conf|crt|hcl|ini|json|key|lock|log|md|pem|py|sh|sql|toml|txt|ya?ml)$/;
 const CONTRIBUTOR_PAGE = /^(design\/.*|adding-a-kind|architecture|testing)$/;
+const HISTORY_PAGE = /^(earlier-upgrades|changelog)$/;
 
 // Lets a long name in a table wrap at a separator: a file path after a slash, and a field path after a dot.
 function addWrapPoints(word) {
@@ -21,9 +22,48 @@ function labelCells(table) {
   }
 }
 
-// Ranks a search result on a contributor page below all others. Sphinx's own scores are far below 1000.
-function searchScore([page, , , , score]) {
-  return CONTRIBUTOR_PAGE.test(page) ? score - 1000 : score;
+// Drops case, spaces and punctuation, so that "rollback" equals "Roll back".
+function lettersOf(text) {
+  return text.toLowerCase().replace(/[^a-z0-9]/g, "");
+}
+
+// Returns the page's heading that equals the query, or undefined. The anchor of the page's title is null.
+function findHeading(pageNumber, query) {
+  for (const [heading, places] of Object.entries(Search._index.alltitles)) {
+    const place = places.find(([number]) => number === pageNumber);
+    if (place && lettersOf(heading) === lettersOf(query)) return { heading, anchor: place[1] };
+  }
+}
+
+// Sphinx gives the same score to all pages with any word of the query in a heading. This breaks the tie in favor of
+// rare words: in "Temporal down", far fewer pages have a heading with "down" than with "Temporal".
+function headingRarity(pageNumber, query) {
+  const stemmer = new Stemmer();
+  let rarity = 0;
+  for (const word of splitQuery(query.toLowerCase())) {
+    const pages = [Search._index.titleterms[stemmer.stemWord(word)]].flat();
+    if (pages.includes(pageNumber)) rarity += 1 / pages.length;
+  }
+  return rarity;
+}
+
+// Returns the score of a search result. If the page has a heading that equals the query, the result is changed to link
+// to that heading, and Sphinx then drops its duplicates. Sphinx's own scores are below 100.
+function rankResult(result) {
+  const [page, , , , sphinxScore] = result;
+  const query = new URLSearchParams(location.search).get("q");
+  const pageNumber = Search._index.docnames.indexOf(page);
+  const match = findHeading(pageNumber, query);
+  let score = sphinxScore + headingRarity(pageNumber, query);
+  const isOtherSection = result[2] && result[2] !== `#${match?.anchor}`;
+  if (match && !isOtherSection) score += 100;
+  if (match?.anchor && !isOtherSection) {
+    result[1] = `${Search._index.titles[pageNumber]} > ${match.heading}`;
+    result[2] = `#${match.anchor}`;
+  }
+  if (HISTORY_PAGE.test(page)) return score - 2000;
+  if (CONTRIBUTOR_PAGE.test(page)) return score - 1000;
+  return score;
 }
 
 function addCopyButton(code) {
@@ -47,7 +87,7 @@ function addCopyButton(code) {
 }
 
 document.addEventListener("DOMContentLoaded", () => {
-  if (window.Scorer) Scorer.score = searchScore; // only the search page has a Scorer
+  if (window.Scorer) Scorer.score = rankResult; // only the search page has a Scorer
   document.querySelectorAll("table.docutils").forEach(labelCells);
   document.querySelectorAll("td code span.pre").forEach(addWrapPoints);
   // Text blocks show output, so they get no button.

@@ -107,10 +107,18 @@ def links(page: Path) -> Iterator[str]:
 
 
 def anchors(page: Path) -> set[str]:
-    """The anchors of its headings, as GitHub and MyST make them."""
+    """The anchors of its headings, as GitHub and MyST make them, and those that reworded headings have kept."""
     found = re.findall(r"^#{1,6} (.+)$", prose(page), re.M)
     slugs = [re.sub(r"[^\w\- ]", "", heading.lower()).strip().replace(" ", "-") for heading in found]
-    return set(slugs)
+    return {*slugs, *re.findall(r'<a id="([\w-]+)">', prose(page))}
+
+
+def documented_reasons() -> dict[str, str]:
+    """Returns the text of each section of reasons.md, by its reason."""
+    _, *parts = re.split(r"^## (\w+)\n", (ROOT / "docs" / "reasons.md").read_text(), flags=re.M)
+    reasons, texts = parts[::2], parts[1::2]
+    assert len(set(reasons)) == len(reasons), "a reason has two sections"
+    return dict(zip(reasons, texts, strict=True))
 
 
 def rows(text: str) -> Iterator[list[str]]:

@@ -39,7 +39,7 @@ async def program() -> str:
             await process.wait()
     found = shutil.which("chromium")
     if found is None:
-        pytest.fail("this test looks at Temporal's UI in a browser: install the Debian package chromium")
+        pytest.fail("this test needs a browser: install the Debian package chromium")
     return found
 
 
@@ -58,6 +58,12 @@ class Window:
             if answer.get("id") == number:
                 assert "error" not in answer, answer
                 return dict(answer["result"])
+
+    async def evaluate(self, expression: str) -> Any:
+        """Returns the value of a JavaScript expression."""
+        answer = await self.call("Runtime.evaluate", expression=expression, returnByValue=True)
+        assert "exceptionDetails" not in answer, answer
+        return answer["result"].get("value")
 
     async def text(self) -> str:
         """The page's visible text. Includes frames, because the UI renders Markdown in them."""

@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 
 from deploy import dist
-from tests import ROOT
 from tests.support.archives import unpack
 from tests.support.deploy import argo
 from tests.support.deploy.chart_values import EVERYTHING, PLANES, SOME
 from tests.support.deploy.helm import ACCESS, NEEDED, PRODUCT, STANDALONE, Helm, Object, merged, named
+from tests.support.pages import documented_reasons
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -131,8 +131,7 @@ def test_gitops_docs_page_uses_valid_chart_values_and_documented_reasons(helm: H
     chart = release / f"{source['chart']}-{source['targetRevision']}.tgz"
     assert ("Deployment", "c5c3-orders") in named(helm.render(chart, source["helm"]["valuesObject"]))
 
-    documented = re.findall(r"^\| `(\w+)` \|", (ROOT / "docs" / "reasons.md").read_text(), re.MULTILINE)
-    assert set(re.findall(r"(\w+) = true", argo.script())) < set(documented)
+    assert set(re.findall(r"(\w+) = true", argo.script())) < set(documented_reasons())
 
 
 def test_chart_that_is_packaged_with_an_image_repository_needs_no_values(helm, tmp_path):

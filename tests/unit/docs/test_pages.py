@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -11,6 +12,8 @@ import yaml
 
 from tests import ROOT
 from tests.support.pages import anchors, blocks, links, pages
+
+SOURCE_SUFFIXES = (".py", ".yaml", ".json", ".txt", ".tpl")
 
 
 @pytest.mark.parametrize("page", pages(), ids=lambda page: str(page.relative_to(ROOT)))
@@ -25,6 +28,14 @@ def test_every_internal_link_resolves(page: Path) -> None:
         if not target.exists() or not target.is_relative_to(ROOT) or (anchor and anchor not in anchors(target)):
             lost.append(link)
     assert lost == []
+
+
+def test_every_anchor_that_a_message_an_alert_or_a_chart_cites_exists() -> None:
+    folders = ("activities", "deploy", "watcher", "worker", "workflows")
+    files = [file for folder in folders for file in (ROOT / folder).rglob("*") if file.suffix in SOURCE_SUFFIXES]
+    cited = {found for file in files for found in re.findall(r"docs/([\w/-]+\.md)#([\w-]+)", file.read_text())}
+    assert ("runbook.md", "c5c3orderstuck") in cited
+    assert [(page, anchor) for page, anchor in cited if anchor not in anchors(ROOT / "docs" / page)] == []
 
 
 @pytest.mark.parametrize("page", pages(), ids=lambda page: str(page.relative_to(ROOT)))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from typing import Any
@@ -10,8 +9,8 @@ from typing import Any
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests import ROOT
 from tests.support.expiry import DAY, HOUR, SECOND, credential
+from tests.support.pages import documented_reasons
 from tests.support.telemetry import Told
 from tests.support.watcher.handlers import FINALIZER, House
 from tests.support.watcher.objects import Object, child, order, ref
@@ -181,8 +180,7 @@ def test_unknown_reasons_do_not_create_label_values() -> None:
 
 
 def test_every_reason_of_the_documentation_is_a_label() -> None:
-    text = (ROOT / "docs" / "reasons.md").read_text()
-    documented = {found[1] for line in text.splitlines() if (found := re.match(r"\| `(\w+)`", line))}
+    documented = set(documented_reasons())
     assert len(documented) > 30
     # A plane with that default of its CRD has no status for its generation, and so has the label `NotObserved`.
     assert documented - reasons_of(with_planes(())) == {"NotReported"}

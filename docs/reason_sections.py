@@ -1,4 +1,4 @@
-"""The table of reasons.md, from the remedies that `c5c3-orders explain` prints."""
+"""The sections of reasons.md, from the remedies that `c5c3-orders explain` prints."""
 
 from __future__ import annotations
 
@@ -8,34 +8,32 @@ from worker.cli.explain.remedies import PLACEHOLDERS, Remedy, chapters
 
 _WHO = {"tenant": "Tenant", "platform": "Platform team"}
 _LONGEST_REPEATED = 150
-"""A fix with more characters than this is printed once, and other rows link to it."""
+"""A fix with more characters than this is printed once, and other sections link to it."""
 
 Meanings = dict[str, tuple[Remedy, list[str]]]
 """The distinct fixes of one reason by their text, each with its kinds and conditions."""
 
 
 def reasons() -> str:
-    """Returns one row for each reason. The reason in lower case is the row's anchor."""
+    """Returns a section for each reason. The site's search links only to headings, and not to the rows of a table."""
     by_reason = sorted(_meanings().items(), key=lambda item: item[0].lower())
-    # A link to a row with several fixes would be ambiguous.
-    row_of_fix: dict[str, str] = {}
+    # A link to a section with several fixes would be ambiguous.
+    section_of_fix: dict[str, str] = {}
     for reason, meanings in by_reason:
         (remedy, _), *others = meanings.values()
         if not others and len(remedy.help) > _LONGEST_REPEATED:
-            row_of_fix.setdefault(_fix(remedy), reason)
+            section_of_fix.setdefault(_fix(remedy), reason)
 
-    lines = ["| Reason | Meaning and fix |", "| --- | --- |"]
+    paragraphs = []
     for reason, meanings in by_reason:
-        paragraphs = []
+        paragraphs.append(f"## {reason}")
         for remedy, places in meanings.values():
             label = f"*{', '.join(dict.fromkeys(places))}:* " if len(meanings) > 1 else ""
             fix = _fix(remedy)
-            if (row := row_of_fix.get(fix, reason)) != reason:
-                # Sphinx rejects a Markdown link to an anchor that is not a heading.
-                fix = f'<br>Same fix as <a href="#{row.lower()}">{row}</a>.'
+            if (section := section_of_fix.get(fix, reason)) != reason:
+                fix = f"\n\nSame fix as [{section}](#{section.lower()})."
             paragraphs.append(label + remedy.meaning + fix)
-        lines.append(f'| `{reason}` | <a id="{reason.lower()}"></a>{"<br><br>".join(paragraphs)} |')
-    return "\n".join(lines) + "\n"
+    return "\n\n".join(paragraphs) + "\n"
 
 
 def _meanings() -> dict[str, Meanings]:
@@ -58,7 +56,7 @@ def _fix(remedy: Remedy) -> str:
     text = ""
     if remedy.help:
         who = f"**{_WHO[remedy.who]}:** " if remedy.who else ""
-        text += f"<br>{who}{remedy.help.format_map(PLACEHOLDERS)}"
+        text += f"\n\n{who}{remedy.help.format_map(PLACEHOLDERS)}"
     if remedy.see:
         text += f" [Learn more]({remedy.see})."
     return text
