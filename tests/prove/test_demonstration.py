@@ -9,12 +9,12 @@ import pytest
 from deploy.local import stack
 from deploy.local.commands import run
 from tests import ROOT
-from tests.support.pages import blocks_under
+from tests.support.pages import blocks
 from tests.support.stack.fixtures import instance
 
 pytestmark = pytest.mark.timeout(1800)
 
-(READMES_ORDER,) = blocks_under(ROOT / "README.md", "Example", "yaml")
+(READMES_ORDER,) = blocks(ROOT / "README.md", "yaml")
 OWN_ORDERS = """
 c5c3-orders new service glance -n team-b --type image --url https://glance.example.com --database \\
     --plane openstack-ext/cp-ext --infrastructure-plane openstack/cp | kubectl apply -f -

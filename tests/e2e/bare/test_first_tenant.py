@@ -284,7 +284,9 @@ async def test_readmes_trial_names_a_korc_without_roles_and_works_twice_with_a_n
                 assert login.stat().st_mode & 0o077 == 0
                 assert (await stage.keystone.login_with(login.read_text(), "books"))["project"]["name"] == "books"
                 await shell.run(clean_up)
-                assert await stage.keystone.projects(name="books") == []
+                assert await stage.keystone.users(name="books-owner") == []
+                (retained,) = await stage.keystone.projects(name="books")
+                await stage.keystone.delete("projects", retained["id"])
             await shell.follow([DELETE_PLANE])
 
 

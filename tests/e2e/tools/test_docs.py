@@ -32,12 +32,12 @@ from tests.support.stack.vhosts import needs_broker
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(900), needs_broker]
 
+README = ROOT / "README.md"
 KINDS = ROOT / "docs" / "kinds"
 HOW_TO = ROOT / "docs" / "how-to"
 TUTORIAL = ROOT / "docs" / "tutorials" / "tenant.md"
 ORDER_KINDS = sorted(set(KINDS.glob("*.md")) - {KINDS / "controlplane.md", KINDS / "common.md"})
 FOR_TENANTS = {
-    ROOT / "README.md",
     ROOT / "docs" / "concepts.md",
     *ORDER_KINDS,
     *(HOW_TO / f"{name}.md" for name in ("rotate", "troubleshoot", "consumers", "deletion-protection")),
@@ -46,7 +46,7 @@ FOR_SERVICES = {KINDS / "keystoneservice.md", KINDS / "credentialrotation.md"}
 """The pages whose reader also has the role `c5c3-orders-services-edit`."""
 TENANTS_TERMINAL = {"OS_CLIENT_CONFIG_FILE": "", "COLUMNS": "88"}
 """A tenant has no administrator's clouds.yaml. The site shows 88 columns without scrolling."""
-RUN_BY_OTHER_TESTS = {TUTORIAL, TUTORIAL.with_name("service.md"), *ORDER_KINDS, HOW_TO / "take-access-away.md"}
+RUN_BY_OTHER_TESTS = {README, TUTORIAL, TUTORIAL.with_name("service.md"), *ORDER_KINDS, HOW_TO / "take-access-away.md"}
 PAGES = [page for page in pages() if steps(page) and page not in RUN_BY_OTHER_TESTS]
 ALSO_PRINTED = {
     HOW_TO / "planes.md": (
@@ -131,6 +131,14 @@ async def test_every_shell_command_in_a_docs_page_runs_successfully(
     output = " ".join((await reader.follow(steps(page))).split())
     for text in ALSO_PRINTED.get(page, ()):
         assert text in output
+
+
+async def test_readmes_first_order_gets_a_token_for_its_project(real_stack, tenant, demonstration):
+    order = yaml.safe_load(manifests(README)[0].text)
+    (project,) = await real_stack.keystone.projects(name=order["spec"]["projectRef"]["name"])
+    output = await follow_and_leave_nothing(tenant, README)
+    assert f"{order['kind']}:team-ext/{order['metadata']['name']}: Ready=True" in output
+    assert project["id"] in output.splitlines(), "`openstack token issue` does not print the project's ID"
 
 
 async def test_commands_in_each_kinds_docs_page_print_the_expected_output(
