@@ -1,4 +1,4 @@
-"""`python -m docs.generate` writes the tables of fields, rules, settings, commands and Helm values into the pages.
+"""`python -m docs.generate` writes the tables of fields, rules, settings, commands, alerts and values into the pages.
 
 A table stands between the lines `<!-- generated: fields keystoneprojects spec -->` and `<!-- end generated -->`. The
 first line names a function of this module and its arguments. A test fails while a page is out of date.
@@ -216,6 +216,16 @@ def helm_values(chart: str) -> str:
     return "\n".join([_table(head, general), *sections])
 
 
+def alerts() -> str:
+    """Returns a table with the chart's alerts of each severity, linked to their entries in the runbook."""
+    groups = yaml.safe_load((DEPLOY / "chart" / "files" / "alerts.yaml").read_text())["groups"]
+    links: dict[str, list[str]] = {}
+    for rule in (rule for group in groups for rule in group["rules"]):
+        name = rule["alert"]
+        links.setdefault(rule["labels"]["severity"], []).append(f"[{name}](#{name.lower()})")
+    return _table(("Severity", "Alerts"), [(f"`{severity}`", ", ".join(links[severity])) for severity in sorted(links)])
+
+
 def regenerated(page: str) -> str:
     """Returns the text of a page with current tables."""
     tables: dict[str, Callable[..., str]] = {
@@ -228,6 +238,7 @@ def regenerated(page: str) -> str:
         "commands": commands,
         "reasons": reasons,
         "helm_values": helm_values,
+        "alerts": alerts,
     }
 
     def fill(region: re.Match[str]) -> str:

@@ -12,6 +12,7 @@ tests/e2e/outages/test_taking_access.py runs it. test_placement.py runs the serv
 from __future__ import annotations
 
 import asyncio
+import json
 import re
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -27,7 +28,7 @@ from tests.support.stack.kind_pages import CHECKED_COMMANDS, life_cycle
 from tests.support.stack.people import editor
 from tests.support.stack.samples import placed
 from tests.support.stack.shell import Shell
-from tests.support.stack.stage import Stage
+from tests.support.stack.stage import Stage, until
 from tests.support.stack.vhosts import needs_broker
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(900), needs_broker]
@@ -284,6 +285,67 @@ async def test_existing_projects_can_be_used_moved_renamed_and_recovered(real_st
     await shell.run("kubectl -n library delete c5c3 --all && openstack --os-cloud admin project delete atlas")
     assert len(members) == 2
     assert await real_stack.keystone.assignments(project=existing_project) == members
+
+
+@pytest.fixture
+async def sixty_projects(real_stack, shell):
+    """Creates sixty namespaces, and a project in the domain `corp` for each. Yields the projects by namespace."""
+    keystone = real_stack.keystone
+    domain = await keystone.create("domains", name="corp")
+    projects = {
+        f"dept-{number}": await keystone.create("projects", name=f"Department {number}", domain_id=domain["id"])
+        for number in range(60)
+    }
+    namespaces = " ".join(projects)
+    await shell.run(f"for namespace in {namespaces}; do kubectl create namespace $namespace; done")
+    yield projects
+    clean_up = f"""
+        kubectl delete namespace {namespaces}
+        c5c3-orders plane unassign openstack-ext/cp-ext {namespaces}
+        openstack --os-cloud admin domain set corp --disable
+        openstack --os-cloud admin domain delete corp
+    """
+    await shell.run(clean_up, seconds=1200)
+
+
+@pytest.mark.prove
+@pytest.mark.timeout(2400)
+async def test_loop_brings_in_sixty_projects_and_skips_a_misspelled_one(real_stack, shell, sixty_projects, tmp_path):
+    _, loop = commands_under(HOW_TO / "existing-projects.md", "Bring in many projects")
+    lines = [f"{namespace} {project['name']}\n" for namespace, project in sixty_projects.items()]
+    (tmp_path / "projects.txt").write_text("".join(["typo Depratment\n", *lines]))
+
+    output = await shell.run(f"cd {tmp_path}\n{loop}", seconds=1800)
+
+    assert "Keystone has no project" in output
+    assert output.count(": Ready=True") == 4 * len(sixty_projects)
+    for namespace, project in sixty_projects.items():
+        secret = f"kubectl -n {namespace} get secret {namespace}-credentials"
+        clouds = await shell.run(rf"{secret} -o jsonpath='{{.data.clouds\.yaml}}' | base64 -d")
+        assert (await real_stack.keystone.login_with(clouds, namespace))["project"]["id"] == project["id"]
+
+
+async def test_resource_quota_limits_every_kind_of_order(shell):
+    """The stack runs no quota controller, so the test reports the usage in its place."""
+    page = HOW_TO / "limit-tenants.md"
+    (file,), (commands,) = blocks(page, "yaml"), blocks(page, "sh")
+    limits = yaml.safe_load(file.text)["spec"]["hard"]
+    examples = {order["kind"]: order for block in manifests(*ORDER_KINDS) for order in yaml.safe_load_all(block.text)}
+    assert len(examples) == len(limits) == len(ORDER_KINDS)
+    for order in examples.values():
+        order["metadata"]["namespace"] = "shop"
+
+    await shell.run("kubectl create namespace shop")
+    try:
+        await shell.run(f"cd\ncat > orders-quota.yaml\n{commands.text}", file.text)
+        used_up = json.dumps({"status": {"hard": limits, "used": limits}})
+        await shell.run(f"kubectl -n shop patch quota orders --subresource=status --type=merge -p '{used_up}'")
+        await until(
+            lambda: shell.run("kubectl create --dry-run=server -f - || true", yaml.safe_dump_all(examples.values())),
+            lambda output: output.count("exceeded quota: orders") == len(examples),
+        )
+    finally:
+        await shell.run("kubectl delete namespace shop --wait=false")
 
 
 async def test_the_tenants_tutorial_runs_in_one_shell(tenant: Shell) -> None:
