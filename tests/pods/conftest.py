@@ -40,16 +40,21 @@ async def cluster(helm):
 
 @pytest.fixture(scope="session")
 async def first_database(cluster):
-    """Follows first-database.md word for word, from an installation with one pod. Returns what the commands print."""
+    """Follows openbao.md and first-database.md, from an installation with one pod. Returns what the commands print.
+
+    It skips the chart upgrade of the first page, because the values of the second page include those of the first.
+    """
     await optional.start(cluster)
     cluster.install({"standalone": {"takeOver": True}})
     page = HOW_TO / "first-database.md"
     (values,) = blocks(page, "yaml")
     cluster.sh("cat > values.yaml", stdin=values.text)
-    create_issuer, create_objects, *rest = (block.text for block in blocks(page, "sh"))
+    (create_issuer,) = commands_under(HOW_TO / "openbao.md", "1. Create the issuer")
+    (set_up_openbao,) = commands_under(HOW_TO / "openbao.md", "2. Set up OpenBao")
+    create_objects, *rest = (block.text for block in blocks(page, "sh"))
     cluster.sh(create_issuer + create_objects)
     await optional.describe_servers(cluster.stack)
-    return cluster.sh("".join(rest))
+    return cluster.sh(set_up_openbao + "".join(rest))
 
 
 @pytest.fixture(scope="session")

@@ -28,9 +28,9 @@ def test_page_ends_with_a_working_database_and_a_healthy_installation(cluster, f
     cluster.doctor("c5c3-orders doctor")
 
 
-def test_commands_of_the_openbao_page_can_follow(cluster):
-    create_issuer = blocks(HOW_TO / "first-database.md", "sh")[0]
-    steps = [create_issuer, *blocks_under(HOW_TO / "openbao.md", "2. Set up OpenBao", "sh")]
+def test_commands_of_the_openbao_page_can_be_repeated(cluster):
+    page = HOW_TO / "openbao.md"
+    steps = [*blocks_under(page, "1. Create the issuer", "sh"), *blocks_under(page, "2. Set up OpenBao", "sh")]
     cluster.sh("kubectl -n cert-manager delete secret openbao-ca")
     assert "kept  sys/mounts/kv-v2" in cluster.sh("".join(step.text for step in steps))
 
