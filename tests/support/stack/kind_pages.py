@@ -42,7 +42,7 @@ _OUTPUTS = {
         "`rotate --now`, which rotates again and revokes both credentials immediately."
     ),
     "/api/queues": "[]",
-    "refresh mdbdb": "MariaDBDatabase:team-a/invoices-db: the credential issued at 2026-12-27T13:15:46Z is delivered",
+    "rotate mdbdb": "MariaDBDatabase:team-a/invoices-db: the credential issued at 2026-12-27T13:15:46Z is delivered",
 }
 """The output of the block that contains the key."""
 _CREATE_OBJECTS = """with_login mariadb invoices -e '
