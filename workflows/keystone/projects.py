@@ -113,7 +113,7 @@ def assign_command(order: OrderRef, plane: ControlPlane, name: str, domain_name:
     options = [_format_cli_option("--project", name)]
     if domain_name != plane.admin_domain:
         options.append(_format_cli_option("--project-domain", domain_name))
-    return f"c5c3-orders plane assign {plane.metadata.name} -n {plane.namespace} {place} {' '.join(options)}"
+    return f"c5c3-orders plane assign {plane.key} {place} {' '.join(options)}"
 
 
 def _format_cli_option(option: str, value: str) -> str:

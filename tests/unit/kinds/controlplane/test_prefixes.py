@@ -45,4 +45,4 @@ def test_suggested_command_repeats_the_roles_of_a_prefix_only_if_nothing_else_wo
     raw = {"metadata": {"name": "cp", "namespace": "cloud"}, "spec": {"namespaceAssignments": [ENTRIES[0] | more]}}
     order = OrderRef(kind="KeystoneProject", cluster="", namespace="pr-17", name="shop")
     command = assign_command(order, ControlPlane.model_validate(raw), "shop", "Default")
-    assert command == f"c5c3-orders plane assign cp -n cloud {argument} --project shop"
+    assert command == f"c5c3-orders plane assign cloud/cp {argument} --project shop"
