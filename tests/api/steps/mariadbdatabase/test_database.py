@@ -45,7 +45,7 @@ from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.kind import KIND
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OPENBAO, LifecycleState
+from workflows.reconcile.payloads import OPENBAO, LifecycleState, RemovalOutcome
 
 
 @pytest_asyncio.fixture
@@ -1009,7 +1009,8 @@ async def test_blocked_deletion_names_the_unready_mariadb(ordering: Ordering) ->
     await ordering.delete(ref)
     removal = await ordering.world.torn_down(ref)
     assert removal.left[-1].startswith(f"MariaDB {namespace}/mariadb to be Ready (PodNotReady")
-    assert await ordering.world.steps.check_removal(await ordering.inputs(ref)) == removal
+    inputs = (await ordering.inputs(ref)).model_copy(update={"earlier": RemovalOutcome(facts=removal.facts)})
+    assert await ordering.world.steps.check_removal(inputs) == removal
 
 
 async def test_deletion_removes_the_openbao_role_left_by_an_interrupted_login_check(ordering: Ordering) -> None:
