@@ -92,7 +92,7 @@ spec:
                 deletionPolicy:
                   description: >-
                     What happens to the schema when the order is deleted. Retain keeps the schema and its data, and
-                    Delete drops it. Can be changed at any time before the order is deleted.
+                    Delete drops it. Can be changed until the schema has been dropped.
                   type: string
                   enum: [Retain, Delete]
                   default: Retain

@@ -270,4 +270,4 @@ def _parse_plane_name(text: str, namespace_flag: str | None) -> tuple[str, str]:
     named = arguments.argument_or_flag("namespace", arguments.namespace(namespace), namespace_flag)
     if namespace := named or verbs.context_namespace(click.get_current_context()):
         return namespace, name
-    raise click.UsageError("No namespace specified for the ControlPlane. Add -n NAMESPACE.")
+    raise click.UsageError("No namespace specified for the ControlPlane. Add -n NAMESPACE, or write NAMESPACE/NAME.")
