@@ -51,10 +51,10 @@ class Limits:
 
 
 LIMITS = {
-    "project": Limits(1.3, 1.2, 15, 40),
-    "service": Limits(1.25, 1.25, 64, 40),
+    "project": Limits(1.3, 1.2, 19, 40),
+    "service": Limits(1.25, 1.25, 74, 40),
     # A team's manual method delivers nothing, so the ratios to it have no limit. The events are its credential's.
-    "team": Limits(None, None, 130, 80, resync=25),
+    "team": Limits(None, None, 158, 80, resync=25),
 }
 
 

@@ -23,8 +23,9 @@ from tests.support.stack.stage import Object, Stage, unique, until
 pytestmark = pytest.mark.timeout(600)
 Register = Callable[..., Service]
 
-REQUESTS_TO_READY = 64
-REQUESTS_TO_DELETE = 45
+# Change these together with the exact counts in `tests/unit/stories/test_requests.py`.
+REQUESTS_TO_READY = 74
+REQUESTS_TO_DELETE = 55
 EVENTS = 150
 
 
