@@ -27,6 +27,8 @@ from tests.support.stack.workers import watcher_with
 
 pytestmark = pytest.mark.timeout(1200)
 PERIOD = 30
+NEXT_KEYSTONE_CHECK = 70
+"""An order asks Keystone at most once a minute."""
 
 
 @pytest.fixture
@@ -127,21 +129,32 @@ async def test_resync_of_an_unchanged_order_costs_few_temporal_actions(real_stac
         await asyncio.gather(*(order.quiet() for order in orders))
         return await history.actions(real_stack.stack.ports["temporal-metrics"])
 
+    async def lengths_of_other_histories():
+        own, client = {order.workflow_id for order in orders}, real_stack.temporal
+        others = {run.id async for run in client.list_workflows('ExecutionStatus = "Running"')} - own
+        return {name: (await client.get_workflow_handle(name).describe()).history_length for name in others}
+
+    async def cost_of_resync(order):
+        """The server counts the actions of all workflows, so this measures again if another test's workflow ran."""
+        while True:
+            others, before = await lengths_of_other_histories(), await actions_once_quiet()
+            await order.handle.signal("resync")
+            after = await actions_once_quiet()
+            if await lengths_of_other_histories() == others:
+                return after - before
+            await asyncio.sleep(NEXT_KEYSTONE_CHECK)
+
     service = register("idle", catalog=catalog("public", "internal"), account=lambda name: account(name, "member"))
     orders = [*tenant_orders(real_stack, unique("idle"), "team-a"), service]
     credentials = await credentials_when_ready(orders)
     for order in orders:
         await order.handle.signal("resync")  # the first one also records the workflow's patches
-    await asyncio.sleep(70)  # an order asks Keystone at most once a minute
-    spent, before = {}, await actions_once_quiet()
-    for order in orders:
-        await order.handle.signal("resync")
-        after = await actions_once_quiet()
-        spent[order.body["kind"]], before = after - before, after
+    await asyncio.sleep(NEXT_KEYSTONE_CHECK)
+    spent = {order.body["kind"]: await cost_of_resync(order) for order in orders}
     print(spent)
     await asyncio.gather(*(order.delete() for order in orders))
     await check_removal(real_stack, orders, credentials)
-    assert all(0 < actions <= 5 for actions in spent.values())
+    assert all(0 < actions <= 5 for actions in spent.values()), spent
 
 
 async def works_past_its_expiry(credential):
