@@ -154,6 +154,9 @@ async def cluster(real_stack: Stage) -> AsyncIterator[Cluster]:
         ),
     ):
         yield management
+        # A run outlasts its order by a moment. Without this worker it would stay open, and fail a later `doctor`.
+        open_runs = f'TaskQueue = "{QUEUE}" AND ExecutionStatus = "Running"'
+        await until(lambda: client.count_workflows(open_runs), lambda found: not found.count)
     for each in definitions:  # a second kind `users` would make the name ambiguous for other tests' kubectl
         await management._request("DELETE", CRD, None, each["metadata"]["name"])
     await clusters.close()
