@@ -17,6 +17,7 @@ from tests.support.audit import Audit, writes
 from tests.support.hooks import Call, Meddled
 from tests.support.kinds import KINDS
 from tests.support.services import ACCOUNT, CATALOG, Registered
+from tests.support.waiting import until
 from tests.support.world import NAMESPACE, run, run_attempt
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -145,8 +146,12 @@ async def test_without_the_plane_the_backup_is_still_removed_from_openbao(
     await registered.world.delete_plane()
     async with registered.eso.playing():
         assert (await registered.world.torn_down(ref)).left == ()
-    assert await registered.delivery(ref) == (None, None)
-    assert registered.eso.bao == {}
+        assert registered.eso.bao == {}
+        push, fetch = await registered.delivery(ref)
+        assert push is None
+        # Without the ControlPlane, the teardown deletes the ExternalSecret but does not wait for its finalizer.
+        assert fetch is None or fetch["metadata"].get("deletionTimestamp")
+        await until(lambda: registered.delivery(ref), lambda objects: objects == (None, None))
 
 
 @pytest.mark.row("S18")
