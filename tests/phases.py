@@ -157,10 +157,10 @@ REST = (
         (
             "e2e/tools/test_docs.py",
             "e2e/bare",
-            "e2e/outages/test_replicated_mariadb.py",
             *_files("e2e/tools", "placement", "client_page"),
             *_files("e2e/outages", "upgrade", "chart", "restore", "revoke", "prometheus", "taking_access"),
-            *_files("e2e/outages", "passing_lockout", "snapshot", "traces", "silent_failures"),
+            "e2e/outages/test_replicated_mariadb.py::test_logins_and_connections_end_on_every_server_after_a_switchover",
+            "e2e/outages/test_silent_failures.py",
             *_ONE_OUTAGE_OF_EACH_SYSTEM,
             *_USING_RARE_RIGHTS,
             "e2e/outages/test_same_prefix.py::test_rejected_database_order_opens_and_revokes_nothing",
