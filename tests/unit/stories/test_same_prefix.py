@@ -15,6 +15,7 @@ from tests.support.same_prefix import colliding_namespaces
 from tests.support.stories.databases import Databases
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
+from tests.support.stories.targets import turns
 from tests.support.stories.tenants import Tenants, reported
 from tests.support.stories.twins import (
     TWINS,
@@ -44,19 +45,6 @@ def play(kind, test):
             await story.close()
 
     clock.run(whole())
-
-
-async def turns(story, *refs, count=12):
-    """Lets the controllers and these orders act."""
-    for _ in range(count):
-        await story.others_act()
-        for ref in refs:
-            live = await story.world.find(ref)
-            if live is not None:
-                deleted = "deletionTimestamp" in live["metadata"]
-                await (story.world.torn_down(ref) if deleted else story.world.reconcile(ref))
-        story.admin.collect()
-        await asyncio.sleep(1)
 
 
 async def rivals(story, kind=None, name="app"):
