@@ -65,7 +65,6 @@ async def test_previous_release_provisions_a_team_and_a_service(cluster):
     cluster.sh(
         f"""
         {new} team old -n books --plane {PLANE} > old.yaml
-        echo --- >> old.yaml
         {new} service meter -n books --type metering --url http://meter.books.svc --plane {PLANE} \
             --database --vhost --infrastructure-plane dbs/dbs >> old.yaml
         kubectl apply -f old.yaml

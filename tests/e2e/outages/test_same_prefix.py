@@ -25,7 +25,7 @@ from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP, PLANES, condition, unique, until
 from tests.support.stack.tenants import CHILD_RESOURCES, Tenant
 from tests.support.stack.vhosts import HAS_BROKER, Vhost
-from tests.support.upgrades.installing import PREVIOUS, installed
+from tests.support.upgrades.installing import RELEASE_0_7, installed
 from workflows.api.tenant_store import tenant_store
 from workflows.registry import REGISTRY
 
@@ -259,7 +259,7 @@ async def test_upgrade_leaves_the_prefix_with_the_order_that_has_the_children(re
     first = Database(estate(real_stack), "app", "pr-6868", policy="Delete")
     second = Database(estate(real_stack), "app", "pr-71424", schema="payroll")
     async with payroll(real_stack), previews(real_stack, first.namespace, second.namespace):
-        async with installed(real_stack, PREVIOUS, tmp_path):
+        async with installed(real_stack, RELEASE_0_7, tmp_path):
             await (await first.place()).settles()
             before = await first.delivered()
             await (await second.place()).reads("DatabaseReady", "DatabaseCollision")
@@ -290,9 +290,7 @@ async def test_upgrade_leaves_the_prefix_with_the_order_that_has_the_children(re
         assert await second.has_schema()
 
 
-async def test_rejected_order_from_the_previous_release_gets_no_foreign_schema_once_the_prefix_is_free(
-    real_stack, tmp_path
-):
+async def test_rejected_order_from_0_7_gets_no_foreign_schema_once_the_prefix_is_free(real_stack, tmp_path):
     """One rejected order is deleted before the upgrade, and the other after the order that had its prefix."""
     orders = {
         name: [
@@ -308,7 +306,7 @@ async def test_rejected_order_from_the_previous_release_gets_no_foreign_schema_o
     names = [order.namespace for pair in orders.values() for order in pair]
     early, late = orders["early"][1], orders["late"][1]
     async with payroll(real_stack), previews(real_stack, *names):
-        async with installed(real_stack, PREVIOUS, tmp_path):
+        async with installed(real_stack, RELEASE_0_7, tmp_path):
             for first, second in reversed(orders.values()):
                 await (await first.place()).is_ready()
                 await (await second.place()).reads("DatabaseReady", "DatabaseCollision")

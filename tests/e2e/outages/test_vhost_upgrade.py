@@ -8,12 +8,11 @@ import pytest
 
 from tests.support.stack.stage import until
 from tests.support.stack.vhosts import bus_of, needs_broker
-from tests.support.upgrades.installing import CHECKOUT, install, installed
+from tests.support.upgrades.installing import CHECKOUT, RELEASE_0_7, install, installed
 from tests.support.vhosts import tags_of
 from workflows.reconcile.order import OrderRef
 
 pytestmark = [pytest.mark.timeout(1200), needs_broker]
-RELEASE_0_7 = "3ba19da1"
 
 
 async def retain(order):

@@ -21,8 +21,9 @@ from tests.support import releases
 from tests.support.stack.stage import PLANES, Object, Stage
 from tests.support.worker.program import Program, free_port
 
-PREVIOUS = "3ba19da1"
+PREVIOUS = "ae5e556d"
 """A rollback to this release is supported."""
+RELEASE_0_7 = "3ba19da1"
 RELEASE_0_6 = "7afbcbf1"
 RELEASE_0_5 = "e51107b6"
 RELEASE_0_4 = "93f78cae"

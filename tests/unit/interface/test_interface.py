@@ -7,13 +7,7 @@ from pathlib import Path
 from tests.support.upgrades.installing import PREVIOUS
 from tests.unit.interface.interface import interface
 
-COMPENSATIONS = {
-    *("delete_user", "delete_password_secret", "revoke_credential", "delete_credential_secret"),
-    *("delete_account_and_catalog", "unpublish_account"),
-    *("revoke_database_users", "stop_database_renewal", "drop_or_retain_schema", "delete_database_secret"),
-    *("delete_vhost_users", "delete_vhost_secret", "drop_or_retain_vhost"),
-}
-NEW_TYPES = {("activity", name) for name in ("set_quotas", *COMPENSATIONS)}
+NEW_TYPES: set[tuple[str, str]] = set()
 """The types that the previous release lacks. For each, `tests/prove/test_upgrade.py` has a rollback with open runs."""
 
 
