@@ -73,8 +73,11 @@ class ChildManifests(NamedTuple):
 
 
 def parse_generation(text: str) -> int:
-    """Parses the number of a generation. Returns 0 if the text is not a number."""
-    return int(text) if re.fullmatch("[0-9]{1,19}", text) else 0
+    """Parses the number of a generation. Returns 0 if the text is not a number.
+
+    It accepts every number that fits into an object's name, because a child without a number would never be removed.
+    """
+    return int(text) if re.fullmatch("[0-9]{1,253}", text) else 0
 
 
 def read_requested_generation(child: Child | None) -> int:

@@ -55,7 +55,7 @@ _REFUSAL = re.compile(r"(?:Error|status code) 4(?!01)[0-9]{2}\b(?!.*vhost_or_use
 """Matches a 4xx answer of the broker that a retry cannot change. A 401 and a missing vhost or user can pass."""
 
 _VHOST_NAME = "(?P<vhost>[a-z0-9][a-z0-9.-]*-[0-9a-f]{8})"
-_GENERATION = "(?P<generation>[1-9][0-9]{0,18})"
+_GENERATION = "(?P<generation>[1-9][0-9]{0,252})"
 
 
 class IssuedUser(NamedTuple):
