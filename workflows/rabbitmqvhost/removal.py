@@ -105,12 +105,17 @@ def describe_open_connections(broker: BrokerCluster) -> tuple[str, ...]:
     return ()
 
 
-def decide_lost_vhost(topology: Topology, report: BrokerReport, observed: Observed) -> RemovalDecision | None:
-    """Creates the Vhost again if it is lost, while a user of the order still shows that the vhost is the order's.
+def decide_lost_vhost(
+    topology: Topology, report: BrokerReport, observed: Observed, *, was_provisioned: bool = False
+) -> RemovalDecision | None:
+    """Creates the Vhost again if it is lost, while a user or a child still shows that the vhost is the order's.
 
-    Call it before the users are removed. Afterwards, the vhost looks like one that an earlier order has retained.
+    Call it before those are removed. Afterwards, the vhost looks like one that an earlier order has retained.
+
+    was_provisioned  the order's status names the vhost, and the order has a child
     """
-    if report.is_foreign or not report.permitted_users:
+    is_own = bool(report.permitted_users) or (was_provisioned and TAG in (report.tags or ()))
+    if report.is_foreign or not is_own:
         return None
     if observed.get(topology.vhost()) is not None or BROKER_VHOST in observed.missing_crds:
         return None
@@ -135,7 +140,7 @@ def decide_vhost(
 
     report           what the broker has reported; None if the plane or the RabbitmqCluster is gone
     drop             the order's policy is Delete
-    was_provisioned  the order's status names the vhost. If not, a vhost of that name was retained by an earlier order
+    was_provisioned  this order has used the vhost. If not, a vhost of that name was retained by an earlier order
     """
     children = topology.children
     live = children.find_owned(BROKER_VHOST, "vhost", observed)

@@ -1,4 +1,8 @@
-"""The stages that remove a RabbitMQVhost from its broker."""
+"""The stages that remove a RabbitMQVhost from its broker.
+
+Another order can have the same vhost name, and on a target cluster the tenant writes the status. So `status.vhost`
+never suffices to change a vhost. It counts only together with a child, or with the owner tag and a claim.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +17,12 @@ from activities.kinds.rabbitmqvhost.broker import BrokerLookupError
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.api.orders.rabbitmqvhost import RabbitMQVhostSpec
+from workflows.api.kinds import LEASE
 from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.rabbitmqvhost import kind, reasons, removal
 from workflows.rabbitmqvhost.bus import BrokerReport
 from workflows.rabbitmqvhost.topology import KINDS, PERMISSIONS, TAG, USERS, Topology
+from workflows.reconcile.naming import CLAIMS, PREFIX
 from workflows.reconcile.observed import Observed
 from workflows.reconcile.verdict import not_ready
 
@@ -43,7 +48,9 @@ async def delete_broker_users(ctx: StepContext, *, is_teardown: bool) -> Removal
             return decide_removal((PERMISSIONS, USERS), ctx.marks, ctx.inputs.plane, observed)
         # The teardown needs the Vhost object to delete the vhost, or to tag it.
         needs_child = is_teardown and (_drops_vhost(ctx) or bool(topology.missing_tags(report.tags or ())))
-        if needs_child and (recreating := removal.decide_lost_vhost(topology, report, observed)):
+        was_provisioned = _reports_vhost(ctx) and _has_children(ctx, observed)
+        recreating = removal.decide_lost_vhost(topology, report, observed, was_provisioned=was_provisioned)
+        if needs_child and recreating:
             return recreating
         return removal.decide_users(topology, (), report, observed)
 
@@ -53,13 +60,14 @@ async def delete_broker_users(ctx: StepContext, *, is_teardown: bool) -> Removal
 @implements(kind.REMOVE_VHOST)
 async def remove_vhost(ctx: StepContext) -> RemovalDecision:
     drop = _drops_vhost(ctx)
-    was_provisioned = bool(ctx.inputs.order.status.get("vhost"))
+    has_record = _reports_vhost(ctx) and not await _lacks_claim(ctx)
     stays = ""
     if ctx.plane_is_gone and not drop:
         await _tag_unchecked(ctx)
 
     def decide(topology: Topology, report: BrokerReport | None, observed: Observed) -> RemovalDecision:
         nonlocal stays
+        was_provisioned = has_record and report is not None and topology.owner_tag in (report.tags or ())
         decision = removal.decide_vhost(topology, report, observed, drop=drop, was_provisioned=was_provisioned)
         may_be_own = report is not None and report.tags is not None and not report.is_foreign
         stays = topology.vhost_name if may_be_own and not decision.remaining else ""
@@ -83,7 +91,25 @@ async def _tag_unchecked(ctx: StepContext) -> None:
 
 
 def _drops_vhost(ctx: StepContext) -> bool:
-    return RabbitMQVhostSpec.model_validate(ctx.inputs.order.spec).deletion_policy == "Delete"
+    return ctx.inputs.order.spec.get("deletionPolicy") == "Delete"
+
+
+def _reports_vhost(ctx: StepContext) -> bool:
+    return bool(ctx.inputs.order.status.get("vhost"))
+
+
+def _has_children(ctx: StepContext, observed: Observed) -> bool:
+    return any(ctx.marks.may_sweep(child.kind, child.metadata) for child in observed.children.values())
+
+
+async def _lacks_claim(ctx: StepContext) -> bool:
+    """True for an order on a target cluster that has no claim. Orders on the management cluster need none."""
+    if not ctx.inputs.ref.cluster:
+        return False
+    namespace = ctx.inputs.order.plane_namespace
+    leases = await ctx.management.list(LEASE, namespace, labels=ctx.marks.labels, metadata_only=True)
+    # The claim on the child prefix proves nothing, because the teardown creates it.
+    return all(lease["metadata"]["labels"].get(CLAIMS) == PREFIX for lease in leases["items"])
 
 
 async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool = False) -> RemovalDecision:
@@ -95,11 +121,13 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
     async with await children.projection_of(ctx) as projection:
         topology = await children.read(ctx, projection)
         if projection.observed.missing_crds.issuperset(KINDS):
-            if ctx.inputs.order.status.get("vhost"):
+            if _reports_vhost(ctx):
                 _log_unchecked(ctx, topology, "The topology operator is not installed.")
             return RemovalDecision()
-        has_trace = bool(projection.observed.children or ctx.inputs.order.status.get("vhost"))
+        has_trace = bool(projection.observed.children) or _reports_vhost(ctx)
+        needs_owner_tag = False
         if not projection.observed.children:
+            needs_owner_tag = await _lacks_claim(ctx)
             await projection.get_missing(topology.vhost())
             if removal.belongs_to_another_order(topology, projection.observed.get(topology.vhost())):
                 return RemovalDecision()
@@ -124,6 +152,10 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
         def decide_if_answered(report: BrokerReport, observed: Observed) -> RemovalDecision:
             if report.error:
                 return unanswered(report.error)
+            if needs_owner_tag and topology.owner_tag not in (report.tags or ()):
+                if report.permitted_users:
+                    _log_unchecked(ctx, topology, "No child, claim or tag shows that they belong to this order.")
+                return RemovalDecision()
             decision = decide(topology, report, observed)
             # The order can have open connections only if the vhost exists, and its tag, the children or the status show
             # that an order has used it.
