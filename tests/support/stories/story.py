@@ -37,7 +37,7 @@ from workflows.reconcile.gates import ACCESS_REVOKED
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
-_PAUSES = {"": (0, 0), "; 10 s pass": (1, 10), "; a minute passes": (8, 8), "; 10 minutes pass": (4, 150)}
+PAUSES = {"": (0, 0), "; 10 s pass": (1, 10), "; a minute passes": (8, 8), "; 10 minutes pass": (4, 150)}
 """Pauses between events: the number of turns and the seconds after each."""
 
 RESTORES = ("with status", "without status", "with its uids")
@@ -105,7 +105,7 @@ class Story:
     def random_lines(cls, dice: Random) -> list[str]:
         """Returns ten events, each with the pause that follows it."""
         likely = [sentence for method in cls._events() for sentence in method.said for _ in range(method.weight)]
-        return [dice.choice(likely) + dice.choice(list(_PAUSES)) for _ in range(10)]
+        return [dice.choice(likely) + dice.choice(list(PAUSES)) for _ in range(10)]
 
     @classmethod
     def _events(cls) -> list[Any]:
@@ -125,33 +125,37 @@ class Story:
                 else:
                     told.append(line)
                     await method(self, *words)
-                await self.turns(*_PAUSES[pause + length])
-            told.append("all that was broken works again, and time passes")
-            await self.heals()
-            await self.revocations.finish()
-            await self.rests()
-            if self.was_restored:
-                told.append("every order is resynced, as the last step of a restore")
-                await self.is_resynced()
-                await self.rests()
-            await self.holds_in_the_end()
-            await self.lockout_has_left_nothing()
-            if self.resyncs.requested or self._rehearses:
-                told.append("every order is resynced, and time passes")
-                await self.resync_changes_nothing()
-            if self._rehearses:
-                told.append("the namespace is revoked and given back")
-                await self.undo_restores_the_orders()
-            told.append("every order is deleted, and time passes")
-            for name in self.orders:
-                await self.delete(name)
-            await self.rests()
-            await self.nothing_is_left()
+                await self.turns(*PAUSES[pause + length])
+            await self.ends(told)
         except AssertionError as error:
             story = "".join(f"\n  {number}. {line}" for number, line in enumerate(told, 1))
             raise AssertionError(f"{error}\n{story}") from None
         finally:
             await self.close()
+
+    async def ends(self, told: list[str]) -> None:
+        """Plays what follows the last event, and adds its sentences to `told`."""
+        told.append("all that was broken works again, and time passes")
+        await self.heals()
+        await self.revocations.finish()
+        await self.rests()
+        if self.was_restored:
+            told.append("every order is resynced, as the last step of a restore")
+            await self.is_resynced()
+            await self.rests()
+        await self.holds_in_the_end()
+        await self.lockout_has_left_nothing()
+        if self.resyncs.requested or self._rehearses:
+            told.append("every order is resynced, and time passes")
+            await self.resync_changes_nothing()
+        if self._rehearses:
+            told.append("the namespace is revoked and given back")
+            await self.undo_restores_the_orders()
+        told.append("every order is deleted, and time passes")
+        for name in self.orders:
+            await self.delete(name)
+        await self.rests()
+        await self.nothing_is_left()
 
     async def close(self) -> None:
         await self.admin.close()

@@ -21,6 +21,7 @@ def register(story, **targets):
     clusters.management = story.admin
     story.world.clusters = clusters
     story.world.use(Runner(clusters, getattr(story, "engine", None)))
+    story.world.restart_runs()
     return clusters
 
 
@@ -42,7 +43,7 @@ async def on_target(story, *, assigned=True, **more):
 
 async def write(story, ref, body, sub=None):
     """Patches an order past the rules of its CRD."""
-    await story.world.target.patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, body, sub=sub)
+    await story.world.home(ref.cluster).patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, body, sub=sub)
 
 
 def set_uid(server, ref, uid):
