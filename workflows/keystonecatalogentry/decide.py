@@ -15,9 +15,10 @@ from workflows.children.manifests import ChildManifests, default_ownership_marks
 from workflows.children.removal import decide_removal
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup
-from workflows.keystone.child import reasons_by_phase
+from workflows.keystone.child import blocked_decision, reasons_by_phase
 from workflows.keystone.declared import ENDPOINTS, PROOFS, REGIONS, SERVICES
-from workflows.keystone.provision import adoption, provisioning
+from workflows.keystone.provision import adoption, edits, provisioning
+from workflows.keystone.provision.probing import ImmutableName, ManagedResource
 from workflows.keystone.services import catalog, endpoints
 from workflows.keystone.services.catalog import CatalogManifests, EndpointSuffixes
 from workflows.keystonecatalogentry import reasons, service_type
@@ -95,6 +96,9 @@ def decide(order: EntryOrder, observed: Observed) -> Decision:
     """Returns the order's condition, status and next writes."""
     entry = order.entry
     children = entry.children
+    if edited := edits.check_not_edited(order.ref, _managed_service(entry), observed):
+        return replace(blocked_decision(reasons.CATALOG_READY, children.plane, edited, _REASONS), writes=edited.writes)
+
     service = _decide_service(order, observed)
     type_check = _recheck_service_type(order, observed)
     states = [service, *catalog.decide_endpoints(entry, service, observed, type_check)]
@@ -129,25 +133,29 @@ def _is_supported_child(children: ChildManifests, child: Child) -> bool:
 
 def _decide_service(order: EntryOrder, observed: Observed) -> ChildState:
     """Returns the state of the Service, which is created only once its type and its name are free."""
-    # Check for collisions only before creation. An existing Service keeps its name and type even if they are reserved
-    # or taken later.
-    is_new = observed.get(order.entry.service) is None
+    # Check only what the Service does not have yet. It keeps a name or type that is reserved or taken later.
+    live = observed.get(order.entry.service)
+    has_name = live is not None and not adoption.declares_temporary_name(live)
     # A second service of this name would make `openstack service show keystone` fail for every user.
-    if is_new and order.entry.name.casefold() == "keystone":
+    if not has_name and order.entry.name.casefold() == "keystone":
         message = (
             f"ControlPlane {order.entry.children.plane.key} reserves the service name {order.entry.name!r} for its"
             " identity service; delete this order and create one with another serviceName."
         )
         return ChildState(phase=Phase.COLLISION, message=message)
-    if is_new and order.exclusive_type is not None:
+    if live is None and order.exclusive_type is not None:
         type_state = service_type.claim_service_type(order.ref, order.exclusive_type, observed)
         if not type_state.ready:
             return type_state
-    resource = order.entry.managed_resource(
+    return provisioning.decide_managed_resource(order.ref, _managed_service(order.entry), observed)
+
+
+def _managed_service(entry: CatalogManifests) -> ManagedResource:
+    resource = entry.managed_resource(
         remedy="An order never takes over an existing service. Create an order with a different serviceName.",
         recreate="Delete this order and create it again.",
     )
-    return provisioning.decide_managed_resource(order.ref, resource, observed)
+    return replace(resource, immutable=ImmutableName("serviceName", entry.claim_on))
 
 
 def _recheck_service_type(order: EntryOrder, observed: Observed) -> ChildState:

@@ -15,7 +15,7 @@ from workflows.api.plane_spec import AllowedProject
 from workflows.children.manifests import ChildManifests
 from workflows.keystone import projects
 from workflows.keystone.child import set_deletion_policy
-from workflows.keystone.provision import probing, provisioning
+from workflows.keystone.provision import edits, probing, provisioning
 from workflows.keystoneproject import existing, manifests, reasons
 from workflows.keystoneproject.condition import blocked_project_decision
 from workflows.reconcile.decision import Decision
@@ -44,6 +44,9 @@ def _decide(
 ) -> Decision:
     plane = children.plane
     name = spec.effective_name(order.name)
+    resource = _managed_project(order, spec, children)
+    if edited := edits.check_not_edited(order, resource, observed):
+        return blocked_project_decision(plane, edited)
     if projects.is_reserved(plane, name):
         would_be_deleted = live is not None and projects.deletes_keystone_project(live) and not spec.keeps_project
         return Decision(verdict=_reserved_verdict(plane, name, would_be_deleted=would_be_deleted))
@@ -53,7 +56,7 @@ def _decide(
     if live is not None and projects.is_import(live):
         return Decision(verdict=_imported_verdict(live))
 
-    state = provisioning.decide_managed_resource(order, _managed_project(order, spec, children), observed)
+    state = provisioning.decide_managed_resource(order, resource, observed)
     if not state.ready or live is None:
         note = f" {_describe_deletion_effect(spec, live)}" if live is not None and spec.deletion_policy else ""
         return blocked_project_decision(plane, state, note)
@@ -88,6 +91,7 @@ def _managed_project(order: OrderRef, spec: KeystoneProjectSpec, children: Child
         child=manifests.project(children, name, spec.description),
         probe=manifests.probe(children, name),
         claim=manifests.claim(plane, name),
+        immutable=probing.ImmutableName("projectName", lambda _type, other: manifests.claim(plane, other)),
         marks=children.marks,
         wording=probing.MessageParts(
             title=f"project {name!r}",

@@ -2,6 +2,8 @@
 
 The spec's policy may not have reached the child: the order was frozen, the project was renamed, or the edit came just
 before the deletion. So the removal reads the spec too, and deletes no child until the Project agrees with it.
+
+The policy applies only to the project that the spec names. If the child has another one, that project is retained.
 """
 
 from __future__ import annotations
@@ -38,14 +40,20 @@ def decide(inputs: StepInput, marks: OwnershipMarks, observed: Observed) -> Remo
 def _apply_deletion_policy(inputs: StepInput, child: Child, observed: Observed) -> tuple[Write, ...]:
     """Returns the writes that make the child's deletion do what the spec asks for."""
     spec = KeystoneProjectSpec.model_validate(inputs.order.spec)
-    if not projects.is_retained(child):
-        return keep_project_in_keystone(child, inputs.plane, "the order retains it") if spec.keeps_project else ()
-    if spec.keeps_project or spec.deletion_policy != "Delete" or inputs.plane is None:
+    if cause := _why_project_is_kept(inputs, spec, child):
+        return () if projects.is_retained(child) else keep_project_in_keystone(child, inputs.plane, cause)
+    if not projects.is_retained(child) or spec.deletion_policy != "Delete" or inputs.plane is None:
         return ()
     if child.deleting or has_no_login(child):
         # The teardown has already detached the project to keep it in Keystone, so do not reverse that.
         return ()
-    is_this_orders = adoption.name_of(child) == spec.effective_name(inputs.ref.name)
-    if not is_this_orders or not adoption.is_safe_to_delete(child, observed.ids) or projects.importers(child, observed):
+    if not adoption.is_safe_to_delete(child, observed.ids) or projects.importers(child, observed):
         return ()
     return (set_deletion_policy(child, retain=False),)
+
+
+def _why_project_is_kept(inputs: StepInput, spec: KeystoneProjectSpec, child: Child) -> str:
+    """Returns why the spec forbids deleting the child's project, or an empty string."""
+    if adoption.name_of(child) != spec.effective_name(inputs.ref.name):
+        return "the order names another project"
+    return "the order retains it" if spec.keeps_project else ""

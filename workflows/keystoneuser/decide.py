@@ -15,7 +15,7 @@ from workflows.children.state import ChildState, Phase, has_apply_write, worst_u
 from workflows.delivery.secret import delivered_reference
 from workflows.keystone import korc
 from workflows.keystone.child import blocked_decision, reasons_by_phase
-from workflows.keystone.provision import adoption, probing, provisioning
+from workflows.keystone.provision import adoption, edits, probing, provisioning
 from workflows.keystoneuser import manifests, reasons, schedule
 from workflows.logins import passwords
 from workflows.logins.schedule import RotationDelay, next_rotation
@@ -90,8 +90,20 @@ def check_not_reserved(order: UserOrder) -> Verdict | None:
     return not_ready(reasons.USER_READY, reasons.COLLISION, message, REFRESH_SECONDS)
 
 
+def check_name(order: UserOrder, observed: Observed) -> Decision | None:
+    """Rejects a `userName` that differs from the order's User, or is reserved. The status fields stay as they are."""
+    if edited := edits.check_not_edited(order.inputs.ref, _managed_user(order, 1), observed):
+        decision = blocked_decision(reasons.USER_READY, order.children.plane, edited, _REASONS)
+        return replace(decision, writes=edited.writes)
+    reserved = check_not_reserved(order)
+    return Decision(verdict=reserved) if reserved else None
+
+
 def decide(order: UserOrder, find_delay: FindDelay, observed: Observed) -> Decision:
     """Returns the order's condition, its new status and the next writes."""
+    if rejection := check_name(order, observed):
+        return rejection
+
     children = order.children
     live = children.find_owned(KORC_USER, "user", observed)
     wanted = order.desired_user(observed)
@@ -158,6 +170,7 @@ def _managed_user(order: UserOrder, generation: int) -> probing.ManagedResource:
         child=manifests.user(children, order.name, generation),
         probe=manifests.probe(children, order.name),
         claim=manifests.claim(children.plane, order.name),
+        immutable=probing.ImmutableName("userName", lambda _type, other: manifests.claim(children.plane, other)),
         marks=children.marks,
         wording=probing.MessageParts(
             title=f"user {order.name!r}",

@@ -53,10 +53,23 @@ class MessageParts:
         return self.title[0].upper() + self.title[1:]
 
 
+@dataclass(frozen=True)
+class ImmutableName:
+    """Describes a name that an order can never change, for `workflows.keystone.provision.edits`.
+
+    name_field  the field of the order's spec, such as `userName`
+    claim_on    returns the name of the Lease for a service type (empty for other resources) and a name
+    """
+
+    name_field: str
+    claim_on: Callable[[str, str], str]
+
+
 @dataclass(frozen=True, kw_only=True)
 class ManagedResource:
     """Describes a managed child, the import that probes for its resource, and the Lease that claims its name.
 
+    immutable         None for a KeystoneService, which can replace a block with other names
     legacy_claim      the Lease by which earlier releases claimed all spellings (`workflows.keystone.legacy`)
     adopt             the order may adopt an existing resource, so there is no probe
     is_same_resource  given the name and the `spec.resource` of a foreign K-ORC object, returns True if that object
@@ -71,6 +84,7 @@ class ManagedResource:
     claim: str
     marks: OwnershipMarks
     wording: MessageParts
+    immutable: ImmutableName | None = None
     legacy_claim: str = ""
     adopt: bool = False
     is_same_resource: Callable[[str, dict[str, Any]], bool] = lambda _name, _resource: False

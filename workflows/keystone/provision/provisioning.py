@@ -4,7 +4,7 @@ A child is created so that K-ORC cannot adopt anything for it (`workflows.keysto
 reports a collision before anything is created (`workflows.keystone.provision.creation`).
 
 A child outlives an order whose finalizer was removed. The next order of that name may ask for another resource, so a
-child is never edited into another identity: that would skip the probe and the claim.
+child is never edited into another identity (`workflows.keystone.provision.edits`).
 
 A change of an existing child's spec wakes K-ORC, and so does an unlatch. `_check_safe_to_wake_korc` precedes each such
 write. Like every check here, it returns the state to report if the write has to wait, and otherwise None.
@@ -28,7 +28,7 @@ from workflows.keystone.child import (
     set_deletion_policy,
     state_of,
 )
-from workflows.keystone.provision import adoption, creation, drift, probing, updates
+from workflows.keystone.provision import adoption, creation, drift, edits, probing, updates
 from workflows.keystone.provision.probing import ManagedResource
 from workflows.reconcile.decision import WriteOperation, write
 from workflows.reconcile.naming import LONGEST_PROJECT_NAME, keystone_name_key
@@ -40,17 +40,19 @@ from workflows.reconcile.ownership import includes
 def decide_managed_resource(order: OrderRef, resource: ManagedResource, observed: Observed) -> ChildState:
     """Returns the child's state and next writes. The first check that applies decides."""
     child = observed.get(resource.child)
-    if refused := _check_name_is_usable(resource, child):
+    if refused := edits.check_not_edited(order, resource, observed) or _check_name_is_usable(resource, child):
         return refused
 
     desired = adoption.next_manifest(resource.child, child, observed.uid, adopt=resource.adopt)
+    desired = edits.with_ordered_name(desired, resource, child)
     if child is None:
         return creation.decide_new(order, resource, desired, observed)
 
     desired = legacy.keep_nameless(desired, child, adopt=resource.adopt)
     not_own = (
         check_writable(child, desired, resource.marks, observed)
-        or _check_left_by_earlier_order(order, resource, child, observed)
+        or _check_left_by_earlier_order(resource, child, observed)
+        or _claim_real_name(order, resource, child, observed)
         or legacy.check_shared(resource, child, observed)
         or _check_adopted_foreign(resource, child, observed)
         or _check_replaced_project(resource, child)
@@ -95,10 +97,11 @@ def _check_name_is_usable(resource: ManagedResource, child: Child | None) -> Chi
 # -- a child that is not for the order's resource ---------------------------------------------------------------------
 
 
-def _check_left_by_earlier_order(
-    order: OrderRef, resource: ManagedResource, child: Child, observed: Observed
-) -> ChildState | None:
-    """Rejects a child that an earlier order of this name created for another resource."""
+def _check_left_by_earlier_order(resource: ManagedResource, child: Child, observed: Observed) -> ChildState | None:
+    """Rejects a child that an earlier KeystoneService of this name created for another resource."""
+    if resource.immutable is not None:
+        # `edits` has checked this without the status, which only the management cluster protects.
+        return None
     if former := adoption.describe_other_identity(child, resource.child, observed.ids):
         effect = (
             "leaves that resource in Keystone"
@@ -110,8 +113,14 @@ def _check_left_by_earlier_order(
             f" reused for {resource.wording.title}. Delete this order, which {effect}, and then create it again."
         )
         return ChildState(phase=Phase.REFUSED, message=message)
-    if adoption.was_started_by_other_order(child, observed.uid):
-        # The child still has its temporary name, so this order can reuse it after claiming the real name.
+    return None
+
+
+def _claim_real_name(order: OrderRef, resource: ManagedResource, child: Child, observed: Observed) -> ChildState | None:
+    """Claims the real name for a child with a temporary one, unless this order did so when it created the child."""
+    # An earlier release did not record the ordered name, so an edit on a target cluster would go unnoticed.
+    may_be_edited = bool(order.cluster) and not edits.ordered_name(child)
+    if may_be_edited or adoption.was_started_by_other_order(child, observed.uid):
         return creation.take_claim(order, resource, observed)
     return None
 

@@ -82,7 +82,10 @@ class CatalogManifests:
     @property
     def claim(self) -> str:
         """Returns the name of the Lease that claims type and name together, because Keystone admits duplicates."""
-        return claim_name(self.children.plane.key, "Service", self.type, self.name, case_sensitive=True)
+        return self.claim_on(self.type, self.name)
+
+    def claim_on(self, type_: str, name: str) -> str:
+        return claim_name(self.children.plane.key, "Service", type_, name, case_sensitive=True)
 
     @property
     def legacy_claim(self) -> str:

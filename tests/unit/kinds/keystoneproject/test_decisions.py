@@ -47,6 +47,12 @@ def managed(*conditions: dict[str, Any], name: str = "billing", **more: Any) -> 
     return korc(*conditions, body=manifests.project(project_manifests(ORDER, plane()), name), **more)
 
 
+def outdated(*conditions: dict[str, Any], **more: Any) -> Child:
+    """The Project as it was written before the ControlPlane's cloud got another name."""
+    old = manifests.project(project_manifests(ORDER, plane(cloudCredentialsRef={"cloudName": "x"})), "billing")
+    return korc(*conditions, body=old, **more)
+
+
 def probe(*conditions: dict[str, Any], name: str = "billing", **more: Any) -> Child:
     return korc(*conditions, body=manifests.probe(project_manifests(ORDER, plane()), name), **more)
 
@@ -289,30 +295,29 @@ GONE = stopped("referenced resource does not exist in OpenStack", "Unrecoverable
 
 def test_outdated_project_is_updated_only_after_a_probe_confirms_that_it_exists() -> None:
     """Some versions of K-ORC look for the name again if the resource is gone, and any change wakes them."""
-    old = manifests.project(project_manifests(ORDER, plane(cloudCredentialsRef={"cloudName": "x"})), "billing")
-    for stale in (managed(AVAILABLE, id_=PROJECT_ID, name="older"), korc(AVAILABLE, id_=PROJECT_ID, body=old)):
-        decision = ask(stale, known=PROJECT_ID)
-        expect(decision, "WaitingForProject", APPLY_PROBE)
-        assert decision.writes[0].body["spec"]["import"] == {"id": PROJECT_ID}
-        expect(ask(stale, by_id(*WORKING), known=PROJECT_ID), "WaitingForProject")
-        expect(ask(stale, by_id(AVAILABLE, id_=PROJECT_ID), known=PROJECT_ID), "WaitingForProject", APPLY)
-        expect(
-            ask(stale, by_id(AVAILABLE, id_=PROJECT_ID, age=timedelta(minutes=3)), known=PROJECT_ID),
-            "WaitingForProject",
-            DROP_PROBE,
-        )
-        expect(ask(stale, by_id(AVAILABLE, id_="p-0", of="p-0"), known=PROJECT_ID), "WaitingForProject", DROP_PROBE)
-        message = expect(ask(stale, by_id(*GONE), known=PROJECT_ID), "ProjectFailed")
-        for part in ("'billing'", "no longer exists in Keystone", PROJECT_ID, "create it again"):
-            assert part in message
-        expect(ask(stale, by_id(*GONE, age=timedelta(minutes=3)), known=PROJECT_ID), "ProjectFailed", DROP_PROBE)
+    stale = outdated(AVAILABLE, id_=PROJECT_ID)
+    decision = ask(stale, known=PROJECT_ID)
+    expect(decision, "WaitingForProject", APPLY_PROBE)
+    assert decision.writes[0].body["spec"]["import"] == {"id": PROJECT_ID}
+    expect(ask(stale, by_id(*WORKING), known=PROJECT_ID), "WaitingForProject")
+    expect(ask(stale, by_id(AVAILABLE, id_=PROJECT_ID), known=PROJECT_ID), "WaitingForProject", APPLY)
+    expect(
+        ask(stale, by_id(AVAILABLE, id_=PROJECT_ID, age=timedelta(minutes=3)), known=PROJECT_ID),
+        "WaitingForProject",
+        DROP_PROBE,
+    )
+    expect(ask(stale, by_id(AVAILABLE, id_="p-0", of="p-0"), known=PROJECT_ID), "WaitingForProject", DROP_PROBE)
+    message = expect(ask(stale, by_id(*GONE), known=PROJECT_ID), "ProjectFailed")
+    for part in ("'billing'", "no longer exists in Keystone", PROJECT_ID, "create it again"):
+        assert part in message
+    expect(ask(stale, by_id(*GONE, age=timedelta(minutes=3)), known=PROJECT_ID), "ProjectFailed", DROP_PROBE)
     fetched = condition("Available", "True", "Success", since=NOW - timedelta(seconds=5))
-    expect(ask(managed(fetched, id_=PROJECT_ID, name="older"), known=PROJECT_ID), "WaitingForProject", APPLY_PROBE)
+    expect(ask(outdated(fetched, id_=PROJECT_ID), known=PROJECT_ID), "WaitingForProject", APPLY_PROBE)
 
 
 def test_project_with_an_id_too_long_for_an_import_is_probed_by_name() -> None:
     long = "f" * 64
-    stale = managed(AVAILABLE, id_=long, name="older")
+    stale = outdated(AVAILABLE, id_=long)
     (asked,) = ask(stale, known=long).writes
     assert asked.body["spec"] == manifests.probe(project_manifests(ORDER, plane()), "billing")["spec"]
     expect(ask(stale, probe(AVAILABLE, id_=long), known=long), "WaitingForProject", APPLY)
@@ -399,7 +404,8 @@ def test_update_of_a_project_with_a_terminal_korc_error_waits_for_a_fresh_probe(
 
 @pytest.mark.parametrize("id_", ["", PROJECT_ID])
 def test_an_earlier_orders_project_of_another_name_is_refused(id_: str) -> None:
-    assert "'older'" in expect(ask(managed(*LATCHED, id_=id_, name="older")), "ProjectError")
+    for known in ("", id_):
+        assert "'older'" in expect(ask(managed(*LATCHED, id_=id_, name="older"), known=known), "ProjectError")
 
 
 def test_foreign_probe_is_neither_trusted_nor_deleted() -> None:

@@ -98,7 +98,8 @@ def test_existing_project_keeps_its_stored_tags(tag: str | None) -> None:
     there = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1")
     assert decide_on(there, known="p-1").verdict.reason == "ProjectProvisioned"
     assert decide_on(there, known="p-1").writes == ()
-    older = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1", name="older")
+    older = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1")
+    older.spec["cloudCredentialsRef"] = {"secretName": "former", "cloudName": "admin"}
     (probe,) = decide_on(older, known="p-1").writes
     found = korc(AVAILABLE, body=probe.body, id_="p-1")
     found.status.resource["tags"] = [tag] if tag else []

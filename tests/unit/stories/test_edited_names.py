@@ -1,0 +1,242 @@
+"""The administrator of a target cluster edits the name of a project, user or catalog entry, and forges its status."""
+
+from copy import deepcopy
+from typing import NamedTuple
+
+import pytest
+
+from tests.support.fakes.keystone import INSTALLATION
+from tests.support.stories.entries import endpoints
+from tests.support.stories.known import in_memory
+from tests.support.stories.projects import Projects
+from tests.support.stories.story import ready
+from tests.support.stories.targets import forged_deletion, on_target, passes, write
+from tests.support.stories.tenants import reported
+from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, SECRET, Kind
+from workflows.keystone.provision.edits import ORDERED_NAME
+from workflows.registry import REGISTRY
+
+
+class Case(NamedTuple):
+    kind: str
+    child: Kind
+    spec: dict
+    error: str
+
+
+PROJECT = Case("KeystoneProject", KORC_PROJECT, {"projectName": "own", "deletionPolicy": "Delete"}, "ProjectError")
+USER = Case("KeystoneUser", KORC_USER, {"userName": "own"}, "ServiceAccountError")
+ENTRY = Case(
+    "KeystoneCatalogEntry",
+    KORC_SERVICE,
+    {"serviceType": "own", "serviceName": "own", "endpoints": endpoints("public")},
+    "CatalogError",
+)
+EDITS = [
+    (PROJECT, "projectName", "atlas"),
+    (PROJECT, "projectName", "admin"),
+    (USER, "userName", "atlas"),
+    (USER, "userName", "nova"),
+    (ENTRY, "serviceType", "compute"),
+    (ENTRY, "serviceName", "keystone"),
+]
+each_kind = pytest.mark.parametrize("case", [PROJECT, USER, ENTRY], ids=lambda case: case.kind)
+story_test = in_memory(Projects)
+
+
+def edits(selected):
+    return pytest.mark.parametrize(("case", "field", "value"), selected, ids=[f"{f}={v}" for _, f, v in selected])
+
+
+async def reference(story, case, **more):
+    ref = await on_target(story, allowCatalogEntries=True, **more)
+    await story.edit_plane(services={"keystone": {"mode": "Managed", "publicEndpoint": "https://id.example.org/v3"}})
+    return ref.model_copy(update={"kind": case.kind})
+
+
+async def provisioned(story, case):
+    ref = await reference(story, case)
+    await story.order(ref, **case.spec)
+    await until_served(story, ref)
+    await passes(story, ref, 2)
+    return ref
+
+
+async def until_served(story, ref):
+    for _ in range(20):
+        await passes(story, ref, 1)
+        if is_served(await story.world.live(ref)):
+            return
+    pytest.fail(str(await reported(story, ref)))
+
+
+def is_served(live):
+    """No controller pushes a user's backup here, so its order is never Ready."""
+    conditions = (live.get("status") or {}).get("conditions") or ()
+    return ready(live) or any((each["type"], each["status"]) == ("UserReady", "True") for each in conditions)
+
+
+async def child_of(story, case):
+    children = (await story.admin.list(case.child, story.plane))["items"]
+    return next((child for child in children if "resource" in child["spec"]), None)
+
+
+async def possessions(story, ref):
+    """Returns everything that an edit must leave as it is."""
+    claims = sorted(lease["metadata"]["name"] for lease in (await story.admin.list(LEASE, story.plane))["items"])
+    delivered = await story.world.target.get(SECRET, ref.namespace, f"{ref.name}-credentials")
+    return deepcopy(story.keystone.rows), claims, delivered and delivered["data"]
+
+
+async def recreate(story, ref, status, **spec):
+    await write(story, ref, {"metadata": {"finalizers": None}})
+    await story.world.delete(ref)
+    await story.order(ref, **spec)
+    if status:
+        await write(story, ref, {"status": status}, "status")
+
+
+async def torn_down(story, ref):
+    await story.world.delete(ref)
+    await passes(story, ref, 16)
+    assert await story.world.find(ref) is None
+
+
+@pytest.mark.parametrize("how", ["edited", "recreated with its status", "recreated"])
+@edits(EDITS)
+@story_test
+async def test_edited_order_is_frozen_until_the_value_is_restored(story, case, field, value, how):
+    story.keystone.create("Service", {"name": "nova", "type": "compute"}, INSTALLATION)
+    ref = await provisioned(story, case)
+    before = await possessions(story, ref)
+    edit = {field: value, **({"passwordGeneration": 2} if case is USER else {})}
+    if how == "edited":
+        await write(story, ref, {"spec": edit})
+    else:
+        status = (await story.world.live(ref))["status"] if "status" in how else None
+        await recreate(story, ref, status, **case.spec | edit)
+    await passes(story, ref, 5)
+    await story.world.reconcile(ref, resync=True)
+    reason, message = await reported(story, ref)
+    assert (reason, f"Restore spec.{field} to 'own'." in message) == (case.error, True), message
+    assert ("leaves that resource in Keystone" in message) == (case is PROJECT)
+    assert await possessions(story, ref) == before
+
+    await write(story, ref, {"spec": {field: "own"}})
+    await until_served(story, ref)
+
+
+async def with_interim_name(story, case):
+    ref = await reference(story, case)
+    await story.order(ref, **case.spec)
+    while await child_of(story, case) is None:
+        await passes(story, ref, 1)
+    return ref
+
+
+@edits(EDITS[2:])
+@story_test
+async def test_child_with_an_interim_name_does_not_follow_an_edit(story, case, field, value):
+    ref = await with_interim_name(story, case)
+    _, claims, _ = await possessions(story, ref)
+    await write(story, ref, {"spec": {field: value}})
+    await passes(story, ref, 6)
+    assert f"Restore spec.{field} to 'own'." in (await reported(story, ref))[1]
+    assert (await child_of(story, case))["spec"]["resource"]["name"].startswith("c5c3-new-")
+    assert (await possessions(story, ref))[1] == claims
+
+    await write(story, ref, {"spec": {field: "own"}})
+    await until_served(story, ref)
+    assert ORDERED_NAME not in (await child_of(story, case))["metadata"]["annotations"]
+
+
+@edits([(USER, "userName", "taken"), (ENTRY, "serviceName", "keystone")])
+@story_test
+async def test_interim_child_of_an_earlier_release_gets_no_claimed_or_reserved_name(story, case, field, value):
+    if case is USER:
+        rival = story.ref("rival").model_copy(update={"kind": case.kind})
+        await story.order(rival, userName=value)
+        await passes(story, rival, 2)
+        await story.pause("rival")
+        story.admin.objects = {key: live for key, live in story.admin.objects.items() if key[0] != "users"}
+    ref = await with_interim_name(story, case)
+    name = (await child_of(story, case))["metadata"]["name"]
+    await story.admin.patch(case.child, story.plane, name, {"metadata": {"annotations": {ORDERED_NAME: None}}})
+    await write(story, ref, {"spec": {field: value}})
+    await passes(story, ref, 6)
+    assert (await reported(story, ref))[0].endswith("Collision")
+    assert (await child_of(story, case))["spec"]["resource"]["name"].startswith("c5c3-new-")
+
+
+@each_kind
+@story_test
+async def test_manually_renamed_child_gets_the_claimed_name_back(story, case):
+    ref = await provisioned(story, case)
+    name = (await child_of(story, case))["metadata"]["name"]
+    await story.admin.patch(case.child, story.plane, name, {"spec": {"resource": {"name": "other"}}})
+    await passes(story, ref, 8)
+    assert (await child_of(story, case))["spec"]["resource"]["name"] == "own"
+    assert is_served(await story.world.live(ref))
+
+
+@pytest.mark.parametrize("has_claims", [True, False])
+@story_test
+async def test_spare_claim_or_missing_claims_do_not_permit_a_rename(story, has_claims):
+    """The order takes a claim on `spare` first, and loses that child. An order from CobaltCore has no claims."""
+    ref = await reference(story, PROJECT)
+    await story.order(ref, projectName="spare")
+    await until_served(story, ref)
+    child = (await child_of(story, PROJECT))["metadata"]
+    await story.admin.delete(KORC_PROJECT, story.plane, child["name"], child["uid"])
+    await write(story, ref, {"spec": {"projectName": "own"}})
+    await passes(story, ref, 8)
+    if not has_claims:
+        story.admin.objects = {key: live for key, live in story.admin.objects.items() if key[0] != "leases"}
+    await write(story, ref, {"spec": {"projectName": "spare"}})
+    await passes(story, ref, 6)
+    assert story.keystone.names("Project") == ["own"]
+    assert "Restore spec.projectName to 'own'." in (await reported(story, ref))[1]
+
+
+@story_test
+async def test_claim_of_an_earlier_release_permits_no_other_spelling(story):
+    """That claim has the name of today's claim for the spelling in lowercase."""
+    ref = await provisioned(story, ENTRY)
+    name = (await child_of(story, ENTRY))["metadata"]["name"]
+    await story.admin.patch(KORC_SERVICE, story.plane, name, {"spec": {"resource": {"name": "OWN"}}})
+    await passes(story, ref, 4)
+    assert "Restore spec.serviceName to 'OWN'." in (await reported(story, ref))[1]
+
+
+@pytest.mark.parametrize("plane", ["cp", "missing"])
+@story_test
+async def test_deleting_an_edited_project_retains_it(story, plane):
+    ref = await provisioned(story, PROJECT)
+    await write(story, ref, {"spec": {"projectName": "atlas", "controlPlaneRef": {"name": plane}}})
+    await torn_down(story, ref)
+    assert story.keystone.names("Project") == ["own"]
+    assert await child_of(story, PROJECT) is None
+
+
+@edits([EDITS[2], EDITS[4]])
+@story_test
+async def test_deleting_an_edited_user_or_entry_removes_what_its_children_have(story, case, field, value):
+    theirs = story.keystone.add(case.child.kind, "atlas", **({"type": value} if case is ENTRY else {}))
+    ref = await provisioned(story, case)
+    await write(story, ref, {"spec": {field: value}})
+    await write(story, ref, {"status": {"userID": theirs, "serviceID": theirs}}, "status")
+    await torn_down(story, ref)
+    assert (story.made_for_orders(), theirs in story.keystone.rows) == ({}, True)
+
+
+@pytest.mark.parametrize("assigned", [True, False])
+@each_kind
+@story_test
+async def test_deleting_an_order_without_children_touches_nothing(story, case, assigned):
+    theirs = story.keystone.add(case.child.kind, "own", **({"type": "own"} if case is ENTRY else {}))
+    ref = await reference(story, case, assigned=assigned)
+    version = story.admin.version
+    status = {"userID": theirs, "serviceID": theirs, "projectID": theirs, "projectName": "own", "domainName": "Default"}
+    await forged_deletion(story, ref, status, **case.spec)
+    assert await story.world.target.get(REGISTRY.resources[ref.kind], ref.namespace, ref.name) is None
+    assert story.admin.version == version
