@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from functools import partial
 from typing import Any, NamedTuple
 
 from temporalio.exceptions import ApplicationError
@@ -11,6 +12,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
+from activities.orders.children import read_children
 from activities.orders.cluster_names import ClusterNames
 from activities.orders.lockouts import LockoutReader
 from activities.orders.parsing import parse_order, with_lifted_pause, with_plane_pause, with_rotation
@@ -20,10 +22,11 @@ from activities.step.options import StepOptions
 from workflows.api.controlplane import ControlPlane, parse_plane_for_namespace
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.lockout import Lockout
+from workflows.api.validation.order import ValidatedOrder, has_identity, is_addressable, validate_order
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.reconcile import gates
 from workflows.reconcile.concurrency import run_concurrently
-from workflows.reconcile.order import OrderRef
+from workflows.reconcile.order import OrderRef, plane_of
 from workflows.reconcile.payloads import (
     AdmissionResult,
     LifecycleState,
@@ -36,7 +39,10 @@ _log = logging.getLogger(__name__)
 
 
 class OrderReadResult(NamedTuple):
-    """An order as it was read, with its body and its cluster. Those two are None if the order counts as gone."""
+    """An order as it was read, with its body and its cluster. Those two are None if the order counts as gone.
+
+    raw  the body as it is stored, for updating the order. Read its values from `admission.order`, which is validated
+    """
 
     admission: AdmissionResult
     raw: Object | None = None
@@ -60,6 +66,9 @@ class AdmissionReader:
         The order counts as gone if this installation does not manage it, or manages it under another cluster name.
         """
         not_served = OrderReadResult(AdmissionResult(state=LifecycleState.GONE, unknown=True))
+        if not is_addressable(ref.namespace, ref.name):
+            _log.warning("skipped: no order can have this namespace and name", extra={"order": ref.workflow_id})
+            return not_served
         try:
             order_cluster = await self.order_cluster(ref)
         except UnregisteredCluster as error:
@@ -69,18 +78,33 @@ class AdmissionReader:
         raw = await order_cluster.get(kind.resource, ref.namespace, ref.name)
         if raw is None:
             return OrderReadResult(AdmissionResult(state=LifecycleState.GONE))
+        if not _is_requested_order(ref, raw):
+            _log.warning("skipped: the cluster returned malformed metadata", extra={"order": ref.workflow_id})
+            return not_served
         if not self._kinds.manages(ref.kind, raw):
             _log.info("skipped: not managed by this installation", extra={"order": ref.workflow_id})
             return not_served
 
-        order = with_rotation(parse_order(raw, kind.finalizer, self._options.target_check), kind, raw)
+        validated = await self._validate(ref, raw)
+        order = parse_order(validated.body, kind.finalizer, self._options.target_check)
+        order = with_rotation(order, kind, validated.body).model_copy(update={"invalid": validated.summary})
         oldest_name = (await self._cluster_names.names(ref, order.uid))[0]
         if oldest_name != ref.cluster:
             text = "skipped: cluster %s was first registered as %s, and the order is reconciled under that name"
             _log.info(text, ref.cluster, oldest_name, extra={"order": ref.workflow_id, "cluster": ref.cluster})
             return not_served
-        state = LifecycleState.DELETING if raw["metadata"].get("deletionTimestamp") else LifecycleState.PRESENT
+        state = LifecycleState.DELETING if order.deleted else LifecycleState.PRESENT
         return OrderReadResult(AdmissionResult(state=state, order=order), raw, order_cluster)
+
+    async def _validate(self, ref: OrderRef, raw: Object) -> ValidatedOrder:
+        """Validates the order. Its children are read only for a value that an older CRD accepted."""
+        kind = self._kinds[ref.kind]
+        validate = partial(validate_order, kind.spec, {**raw, "kind": kind.name}, on_target=bool(ref.cluster))
+        validated = validate()
+        if not validated.has_legacy_value:
+            return validated
+        plane_namespace, _ = plane_of(validated.body)
+        return validate(children=await read_children(self._clusters.management, kind, ref, plane_namespace))
 
     async def read_without_gates(self, ref: OrderRef) -> AdmissionResult:
         """Reads the order and its plane."""
@@ -122,7 +146,11 @@ class AdmissionReader:
             if will_be_retried(error):
                 raise
             return OrderReadResult(admission.model_copy(update={"trouble": str(error)}), raw, order_cluster)
-        return OrderReadResult(self._apply_gates(ref, admission, lockouts), raw, order_cluster)
+        admission = self._apply_gates(ref, admission, lockouts)
+        if order.invalid:
+            # Withhold the ControlPlane, because an order gets its finalizer only if its ControlPlane allows it.
+            admission = admission.model_copy(update={"plane": None})
+        return OrderReadResult(admission, raw, order_cluster)
 
     async def _namespace_uid(self, ref: OrderRef, order: ObservedOrder, order_cluster: Cluster) -> str:
         """Returns the uid for the owner reference of a delivered Secret. It is empty if the kind delivers none."""
@@ -135,7 +163,9 @@ class AdmissionReader:
         kind = self._kinds[ref.kind]
         if closed := next((lockout for lockout in lockouts if lockout.is_closed), None):
             return self._rejected(ref, admission, gates.access_revoked_failure(ref, closed))
-        gate = kind.check_assignment(ref, admission.order.plane_key, admission.plane)
+        gate = gates.check_spec(admission.order.invalid) or kind.check_assignment(
+            ref, admission.order.plane_key, admission.plane
+        )
         if gate is None and admission.plane is not None:
             # Apply the ControlPlane's gates and pause only to an assigned namespace, because they would reveal to other
             # namespaces that the ControlPlane exists.
@@ -155,13 +185,21 @@ class AdmissionReader:
 
     async def _read_plane(self, ref: OrderRef, order: ObservedOrder) -> ControlPlane | None:
         namespace, _, name = order.plane_key.partition("/")
+        if not is_addressable(namespace, name):
+            # The CRDs accept any text as the name, and it must not change the path of the request.
+            return None
         management = self._clusters.management
-        raw = await management.reads.since_scheduled(CONTROL_PLANE, namespace, name) if name else None
+        raw = await management.reads.since_scheduled(CONTROL_PLANE, namespace, name)
         if not raw:
             return None
         if ref.kind == CONTROL_PLANE.kind:
             return parse_plane_for_namespace(raw, ref.namespace, ref.cluster)
         return await plane_of_tenant(management, self._kinds, raw, ref.namespace, ref.cluster)
+
+
+def _is_requested_order(ref: OrderRef, raw: Object) -> bool:
+    """True if the body is the order that was requested. A tenant's API server can return anything."""
+    return has_identity(raw) and (raw["metadata"]["namespace"], raw["metadata"]["name"]) == (ref.namespace, ref.name)
 
 
 def with_refusal(

@@ -19,6 +19,7 @@ _LONGEST_REQUEST = 256
 
 
 def parse_order(raw: Object, finalizer: str, check_every: float) -> ObservedOrder:
+    """Parses a body that `validate_order` has returned."""
     meta = raw["metadata"]
     spec = raw.get("spec") or {}
     if raw.get("kind") == CONTROL_PLANE.kind:

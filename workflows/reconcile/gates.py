@@ -17,6 +17,7 @@ ACCESS_REVOKED = "AccessRevoked"
 CLUSTER_NAME_TOO_LONG = "ClusterNameTooLong"
 CONTROL_PLANE_NOT_FOUND = "ControlPlaneNotFound"
 NAMESPACE_NOT_ASSIGNED = "NamespaceNotAssigned"
+SPEC_INVALID = "SpecInvalid"
 WAITING_FOR_ADMIN_CREDENTIAL = "WaitingForAdminCredential"
 
 
@@ -45,6 +46,18 @@ def access_revoked_failure(order: OrderRef, lockout: Lockout) -> GateFailure:
         message=f"The platform team has revoked the access of namespace {order.namespace!r} on {order.location}. No"
         " data is deleted, and the order is not reconciled until the platform team runs"
         f" `{lockout.undo_command}`.",
+        requeue_after=FROZEN_SECONDS,
+    )
+
+
+def check_spec(problems: str) -> GateFailure | None:
+    """Refuses an order that breaks the rules of its CRD, which a target cluster may not enforce."""
+    if not problems:
+        return None
+    return GateFailure(
+        reason=SPEC_INVALID,
+        message=f"{problems}. The order is frozen (not reconciled) until this is corrected. If you edited the value,"
+        " restore the previous one.",
         requeue_after=FROZEN_SECONDS,
     )
 

@@ -106,7 +106,7 @@ groups:
       - alert: C5C3OrderStuck
         expr: >-
           max by (kind, reason) (
-            c5c3_oldest_unready_order_age_seconds{reason!~"(Project|Service|ServiceAccount|RoleAssignment|Credential|Database|Vhost)Collision|CatalogNotAllowed|RegisteredLimitsNotServed|MessagingNot.*|(No|Ambiguous)ControlPlane|MissingKeystoneService|KeystoneServiceNotFound|NoAccountDeclared|Namespace.*|ClusterNameTooLong|(ControlPlane|User|Project)NotFound|ControlPlaneMismatch|(Role|Group|Project)NotAllowed|GroupNameMismatch|AccessRevoked|DuplicateRoleAssignment|NoRoleOnProject|WaitingFor(User|Project)|UnsupportedTarget|DatabaseName.*|(Database|Keystone)NotPublished|DeliveryRefused|DynamicCredentialsUnavailable"}
+            c5c3_oldest_unready_order_age_seconds{reason!~"(Project|Service|ServiceAccount|RoleAssignment|Credential|Database|Vhost)Collision|CatalogNotAllowed|RegisteredLimitsNotServed|MessagingNot.*|(No|Ambiguous)ControlPlane|MissingKeystoneService|KeystoneServiceNotFound|NoAccountDeclared|Namespace.*|ClusterNameTooLong|SpecInvalid|(ControlPlane|User|Project)NotFound|ControlPlaneMismatch|(Role|Group|Project)NotAllowed|GroupNameMismatch|AccessRevoked|DuplicateRoleAssignment|NoRoleOnProject|WaitingFor(User|Project)|UnsupportedTarget|DatabaseName.*|(Database|Keystone)NotPublished|DeliveryRefused|DynamicCredentialsUnavailable"}
             or c5c3_oldest_unready_order_age_seconds{kind="KeystoneProject",reason="WaitingForProject"}
             or c5c3_oldest_unready_order_age_seconds{kind="RabbitMQVhost",reason="WaitingForUser"}
           ) > 1800
@@ -143,7 +143,7 @@ groups:
       - alert: C5C3RotationFailing
         expr: >-
           sum by (kind) (c5c3_orders{reason="RotationRefused"}) > 0
-          or max by (kind) (c5c3_oldest_due_rotation_age_seconds{reason!~"AllReady|Paused|Namespace.*|RoleNotAllowed|AccessRevoked|NoRoleOnProject|ProjectNotFound|ControlPlaneMismatch|DeliveryRefused"}) > 300
+          or max by (kind) (c5c3_oldest_due_rotation_age_seconds{reason!~"AllReady|Paused|Namespace.*|SpecInvalid|RoleNotAllowed|AccessRevoked|NoRoleOnProject|ProjectNotFound|ControlPlaneMismatch|DeliveryRefused"}) > 300
         for: 5m
         labels: {severity: critical}
         annotations:

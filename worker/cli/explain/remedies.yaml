@@ -68,6 +68,15 @@
             Assign the namespace and list the roles that it may request: `c5c3-orders plane assign {plane}
             {place}=ROLE,...`
           frozen: true
+        SpecInvalid:
+          meaning: >-
+            The order breaks a rule of its CRD, because its cluster has a modified or outdated CRD. The order is frozen:
+            nothing is created, rotated or repaired.
+          who: tenant
+          help: >-
+            Correct the field that the message names. If you edited it, restore its previous value. Deleting an invalid
+            order revokes its access, but retains its project, schema or vhost regardless of `deletionPolicy`.
+          frozen: true
         ClusterNameTooLong:
           meaning: The target cluster's name has more than 63 characters, so it does not fit in a label.
           who: platform

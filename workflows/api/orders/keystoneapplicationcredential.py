@@ -2,10 +2,23 @@
 
 from __future__ import annotations
 
-from workflows.api.controlplane import ControlPlaneRef
+from typing import ClassVar
+
 from workflows.api.meta import Model, NameRef
 from workflows.api.rotation import Generation, Schedule
 from workflows.api.secret import LoginSecretSpec
+from workflows.api.validation import common
+from workflows.api.validation.order import OrderSpec
+from workflows.api.validation.rules import Fields, Items, Text, one_of, set_of
+
+_ACCESS_RULE = Fields(
+    {
+        "service": Text(64, "[a-zA-Z0-9-]+", "consist of letters, digits and hyphens"),
+        "method": one_of("DELETE", "GET", "HEAD", "PATCH", "POST", "PUT"),
+        "path": Text(128, "/[!-~]*", "start with / and consist of ASCII characters without spaces"),
+    },
+    required={"service": "", "method": "", "path": ""},
+)
 
 
 class AccessRule(Model):
@@ -16,10 +29,28 @@ class AccessRule(Model):
     path: str
 
 
-class KeystoneApplicationCredentialSpec(Model):
+class KeystoneApplicationCredentialSpec(OrderSpec):
     """The order's spec. Raising `credentialGeneration` above the live one requests a rotation."""
 
-    control_plane_ref: ControlPlaneRef
+    rules: ClassVar[Fields] = Fields(
+        {
+            "controlPlaneRef": common.PLANE_REF,
+            "userRef": common.ORDER_REF,
+            "projectRef": common.ORDER_REF,
+            "roles": set_of(Text(64), least=1, most=16),
+            "accessRules": Items(
+                _ACCESS_RULE,
+                least=1,
+                most=64,
+                key=lambda rule: (rule["service"].lower(), rule["method"], rule["path"].lower()),
+            ),
+            "credentialGeneration": common.GENERATION,
+            "rotation": common.ROTATION_WITH_GRACE,
+            "secret": common.LOGIN_SECRET,
+        },
+        required={"controlPlaneRef": common.NO_PLANE, "userRef": common.NO_ORDER, "projectRef": common.NO_ORDER},
+    )
+
     user_ref: NameRef
     project_ref: NameRef
     roles: tuple[str, ...] = ()

@@ -2,15 +2,38 @@
 
 from __future__ import annotations
 
-from workflows.api.controlplane import ControlPlaneRef
-from workflows.api.meta import Model
+from typing import ClassVar
+
 from workflows.api.orders.keystoneservice import Endpoint
+from workflows.api.validation import common
+from workflows.api.validation.order import OrderSpec
+from workflows.api.validation.rules import PLACEHOLDER, Fields, Findings, Items, Refined, one_of
+from workflows.api.validation.urls import ENDPOINT_URL
+
+_ENDPOINT = Fields(
+    {"interface": one_of("public", "internal", "admin"), "url": ENDPOINT_URL}, required={"interface": "", "url": ""}
+)
 
 
-class KeystoneCatalogEntrySpec(Model):
+def _check_service_type(service_type: str, _findings: Findings) -> str:
+    return (
+        "must not be 'identity', because that entry belongs to the ControlPlane" if service_type == "identity" else ""
+    )
+
+
+class KeystoneCatalogEntrySpec(OrderSpec):
     """The order's spec. Without `serviceName`, the service has the order's name."""
 
-    control_plane_ref: ControlPlaneRef
+    rules: ClassVar[Fields] = Fields(
+        {
+            "controlPlaneRef": common.PLANE_REF,
+            "serviceType": Refined(common.DNS_LABEL, (_check_service_type,)),
+            "serviceName": common.KEYSTONE_NAME,
+            "endpoints": Items(_ENDPOINT, most=3, key=lambda endpoint: endpoint["interface"]),
+        },
+        required={"controlPlaneRef": common.NO_PLANE, "serviceType": PLACEHOLDER},
+    )
+
     service_type: str
     service_name: str = ""
     endpoints: tuple[Endpoint, ...] = ()

@@ -2,24 +2,46 @@
 
 from __future__ import annotations
 
+from typing import Any, ClassVar
+
 from pydantic import Field
 
-from workflows.api.controlplane import ControlPlaneRef
-from workflows.api.meta import Model, Status
+from workflows.api.meta import Status
+from workflows.api.validation import common
+from workflows.api.validation.order import OrderSpec
+from workflows.api.validation.rules import Boolean, Fields, Findings, Text
 
 
-class KeystoneProjectSpec(Model):
+class KeystoneProjectSpec(OrderSpec):
     """The order's spec.
 
     deletion_policy  `Retain`, `Delete`, or empty, which leaves a retained project retained
     """
 
-    control_plane_ref: ControlPlaneRef
+    rules: ClassVar[Fields] = Fields(
+        {
+            "controlPlaneRef": common.PLANE_REF,
+            "projectName": common.KEYSTONE_NAME,
+            "existing": Boolean(),
+            "domainName": common.TRIMMED_NAME,
+            "description": Text(255),
+            "deletionPolicy": common.DELETION_POLICY,
+        },
+        required={"controlPlaneRef": common.NO_PLANE},
+    )
+
     project_name: str = ""
     existing: bool = False
     domain_name: str = ""
     description: str = ""
     deletion_policy: str = ""
+
+    @classmethod
+    def check_fields_together(cls, spec: dict[str, Any], order_name: str, findings: Findings) -> None:
+        if spec.get("existing") and spec.pop("description", None):
+            findings.reject("spec.description", "is not allowed with existing: true")
+        if not spec.get("existing") and spec.pop("domainName", None):
+            findings.reject("spec.domainName", "needs existing: true")
 
     @property
     def keeps_project(self) -> bool:

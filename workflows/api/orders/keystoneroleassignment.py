@@ -2,16 +2,39 @@
 
 from __future__ import annotations
 
-from workflows.api.controlplane import ControlPlaneRef
-from workflows.api.meta import Model, NameRef
+from typing import Any, ClassVar
+
+from workflows.api.meta import NameRef
 from workflows.api.plane_spec import Group
+from workflows.api.validation import common
+from workflows.api.validation.order import OrderSpec
+from workflows.api.validation.rules import PLACEHOLDER, Fields, Findings
 
 
-class KeystoneRoleAssignmentSpec(Model):
+class KeystoneRoleAssignmentSpec(OrderSpec):
     """The order's spec. It has either `user_ref` or `group`."""
 
-    control_plane_ref: ControlPlaneRef
+    rules: ClassVar[Fields] = Fields(
+        {
+            "controlPlaneRef": common.PLANE_REF,
+            "userRef": common.ORDER_REF,
+            "group": Fields(
+                {"name": common.TRIMMED_NAME, "domainName": common.TRIMMED_NAME}, required={"name": PLACEHOLDER}
+            ),
+            "projectRef": common.ORDER_REF,
+            "role": common.KEYSTONE_NAME,
+        },
+        required={"controlPlaneRef": common.NO_PLANE, "projectRef": common.NO_ORDER, "role": PLACEHOLDER},
+    )
+
     user_ref: NameRef | None = None
     group: Group | None = None
     project_ref: NameRef
     role: str
+
+    @classmethod
+    def check_fields_together(cls, spec: dict[str, Any], order_name: str, findings: Findings) -> None:
+        if ("userRef" in spec) == ("group" in spec):
+            findings.reject("spec", "must have exactly one of userRef and group")
+            spec.pop("group", None)
+            spec["userRef"] = common.NO_ORDER

@@ -2,18 +2,32 @@
 
 from __future__ import annotations
 
+from typing import ClassVar
+
 from pydantic import Field
 
-from workflows.api.controlplane import ControlPlaneRef
-from workflows.api.meta import Model, Status
+from workflows.api.meta import Status
 from workflows.api.rotation import Generation, Schedule, Time
 from workflows.api.secret import UserSecretSpec
+from workflows.api.validation import common
+from workflows.api.validation.order import OrderSpec
+from workflows.api.validation.rules import Fields, Text
 
 
-class KeystoneUserSpec(Model):
+class KeystoneUserSpec(OrderSpec):
     """The order's spec. Raising `passwordGeneration` above the live one requests a rotation."""
 
-    control_plane_ref: ControlPlaneRef
+    rules: ClassVar[Fields] = Fields(
+        {
+            "controlPlaneRef": common.PLANE_REF,
+            "userName": common.KEYSTONE_NAME,
+            "passwordGeneration": common.GENERATION,
+            "rotation": common.ROTATION,
+            "secret": common.LOGIN_SECRET.with_fields(projectRef=Fields({"name": Text(253)}, required=common.NO_ORDER)),
+        },
+        required={"controlPlaneRef": common.NO_PLANE},
+    )
+
     user_name: str = ""
     password_generation: Generation = 1
     rotation: Schedule = Schedule()

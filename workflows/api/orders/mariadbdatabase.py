@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-from workflows.api.controlplane import ControlPlaneRef
-from workflows.api.meta import Model, Status
-from workflows.api.secret import SecretSpec
+from typing import Any, ClassVar
+
+from workflows.api.meta import Status
+from workflows.api.secret import URL, SecretSpec
+from workflows.api.validation import common
+from workflows.api.validation.order import OrderSpec
+from workflows.api.validation.rules import PLACEHOLDER, Fields, Findings, Text, one_of, set_of
 
 RETAIN = "Retain"
 DELETE = "Delete"
@@ -18,13 +22,28 @@ def can_be_granted(schema: str) -> bool:
     return len(schema) + schema.count("_") <= 64
 
 
-class MariaDBDatabaseSpec(Model):
+class MariaDBDatabaseSpec(OrderSpec):
     """The order's spec."""
 
-    control_plane_ref: ControlPlaneRef
+    rules: ClassVar[Fields] = Fields(
+        {
+            "controlPlaneRef": common.PLANE_REF,
+            "databaseName": Text(64, "[A-Za-z0-9_]+", "consist of letters, digits and underscores"),
+            "deletionPolicy": common.DELETION_POLICY,
+            "secret": common.SECRET_METADATA.with_fields(formats=set_of(one_of(URL), most=1), caFile=common.CA_FILE),
+        },
+        required={"controlPlaneRef": common.NO_PLANE},
+    )
+
     database_name: str = ""
     deletion_policy: str = ""
     secret: SecretSpec | None = None
+
+    @classmethod
+    def check_fields_together(cls, spec: dict[str, Any], order_name: str, findings: Findings) -> None:
+        if "databaseName" not in spec and "." in order_name:
+            findings.reject("spec.databaseName", "is required, because metadata.name contains a dot")
+            spec["databaseName"] = PLACEHOLDER
 
     def effective_name(self, metadata_name: str) -> str:
         """Returns the schema's name: `databaseName`, or the order's name with `_` for `-`."""

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, ClassVar
 
-from workflows.api.controlplane import ControlPlaneRef
-from workflows.api.meta import Model
 from workflows.api.replay import replayed
 from workflows.api.rotation import CredentialStatus, Generation, Schedule
 from workflows.api.secret import SecretMetadata
+from workflows.api.validation import common
+from workflows.api.validation.order import OrderSpec
+from workflows.api.validation.rules import Boolean, Fields
 
 _FIELDS = {
     "username": "id",
@@ -26,10 +27,21 @@ CONNECTED_USERS = "connectedUsers"
 """The field of the status that names the replaced users that are kept for their connections."""
 
 
-class RabbitMQVhostSpec(Model):
+class RabbitMQVhostSpec(OrderSpec):
     """The order's spec. Raising `passwordGeneration` above the live one requests a rotation."""
 
-    control_plane_ref: ControlPlaneRef
+    rules: ClassVar[Fields] = Fields(
+        {
+            "controlPlaneRef": common.PLANE_REF,
+            "passwordGeneration": common.GENERATION,
+            "rotation": common.ROTATION_WITH_GRACE,
+            "managementAccess": Boolean(),
+            "deletionPolicy": common.DELETION_POLICY,
+            "secret": common.SECRET_METADATA,
+        },
+        required={"controlPlaneRef": common.NO_PLANE},
+    )
+
     password_generation: Generation = 1
     rotation: Schedule = Schedule()
     management_access: bool = False

@@ -1,0 +1,116 @@
+"""Validates an order's body once, where it is read. Everything after that can rely on the types and patterns.
+
+The result is a body that the models always parse. An invalid spec keeps its valid fields, because the teardown still
+needs them, and retains the order's data. Malformed parts of the status and the metadata count as unset.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, ClassVar
+
+from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlaneRef
+from workflows.api.meta import Model
+from workflows.api.validation.common import DNS_LABEL, LABEL_VALUE, METADATA_KEY, NO_PLANE, OBJECT_NAME
+from workflows.api.validation.rules import Entries, Fields, Findings, Integer, Items, Text, Violation
+from workflows.api.validation.status import TIME, well_formed_status
+
+_MOST_ANNOTATION_BYTES = 256 * 1024
+_UNLIMITED = 2**31
+_OPAQUE = Text(1024)
+
+UID = Text(36, "[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "be a UUID")
+
+_METADATA = Fields(
+    {
+        "name": OBJECT_NAME,
+        "namespace": DNS_LABEL,
+        "uid": _OPAQUE,
+        "resourceVersion": _OPAQUE,
+        "generation": Integer(least=0),
+        "creationTimestamp": TIME,
+        "deletionTimestamp": TIME,
+        "finalizers": Items(_OPAQUE, most=_UNLIMITED),
+        "labels": Entries(METADATA_KEY, LABEL_VALUE, most=_UNLIMITED),
+        # Unlike that of a label, the prefix of an annotation's key can have capital letters.
+        "annotations": Entries(
+            Text(317, "([-A-Za-z0-9.]+/)?[-A-Za-z0-9_.]+"), Text(_MOST_ANNOTATION_BYTES, may_be_empty=True), _UNLIMITED
+        ),
+    }
+)
+
+
+class OrderSpec(Model):
+    """The base of the specs of kinds that can live on a target cluster.
+
+    rules  the rules of the CRD, except those that compare a value with its previous one
+    """
+
+    rules: ClassVar[Fields]
+
+    control_plane_ref: ControlPlaneRef
+
+    @classmethod
+    def check_fields_together(cls, spec: dict[str, Any], order_name: str, findings: Findings) -> None:
+        """Applies the rules that span several fields, and removes the offending values from the spec."""
+
+
+@dataclass(frozen=True)
+class ValidatedOrder:
+    """An order's body without its invalid values.
+
+    has_legacy_value  the spec has a value that only an older CRD accepted. It is valid only if the children have it
+    """
+
+    body: dict[str, Any]
+    violations: tuple[Violation, ...] = ()
+    has_legacy_value: bool = False
+
+    @property
+    def summary(self) -> str:
+        """The first violations as one sentence without a period, or "" if the order is valid."""
+        return "; ".join(map(str, self.violations[:3]))
+
+
+def is_addressable(namespace: Any, name: Any) -> bool:
+    """True if an object can have this namespace and name, so that they are safe in a request path and a workflow ID."""
+    return DNS_LABEL.accepts(namespace) and OBJECT_NAME.accepts(name)
+
+
+def has_identity(body: Any) -> bool:
+    """True if the body has the metadata that every API server sets. Any other cannot be reported on or updated."""
+    meta = body.get("metadata") if isinstance(body, dict) else None
+    if not isinstance(meta, dict) or not is_addressable(meta.get("namespace"), meta.get("name")):
+        return False
+    return _OPAQUE.accepts(meta.get("uid")) and _OPAQUE.accepts(meta.get("resourceVersion"))
+
+
+def validate_order(
+    model: type[Model], body: Mapping[str, Any], *, on_target: bool, children: Sequence[Child] | None = None
+) -> ValidatedOrder:
+    """Validates an order against the rules of its spec's model. A kind without rules is returned as it is.
+
+    children  without them, a value that only an older CRD accepted counts as valid
+    """
+    if not issubclass(model, OrderSpec):
+        return ValidatedOrder(dict(body))
+    findings = Findings(children, well_formed_status(body.get("status")))
+    meta = _METADATA.read(body.get("metadata"), "metadata", Findings()) or {}
+    if on_target:
+        UID.read(meta.get("uid"), "metadata.uid", findings)
+    spec = _valid_spec(model, body.get("spec"), meta.get("name", ""), findings)
+    if findings.violations and "deletionPolicy" in model.rules.fields:
+        spec["deletionPolicy"] = "Retain"
+    valid = {**body, "metadata": meta, "spec": spec, "status": findings.status}
+    return ValidatedOrder(valid, tuple(findings.violations), findings.has_legacy_value)
+
+
+def _valid_spec(model: type[OrderSpec], raw: Any, order_name: str, findings: Findings) -> dict[str, Any]:
+    spec: dict[str, Any] = model.rules.read({} if raw is None else raw, "spec", findings) or dict(model.rules.required)
+    if any(violation.path == "spec.controlPlaneRef.namespace" for violation in findings.violations):
+        # Drop the name too, because it would otherwise refer to a ControlPlane in the order's own namespace.
+        spec["controlPlaneRef"] = NO_PLANE
+    model.check_fields_together(spec, order_name, findings)
+    return spec
