@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -16,7 +16,7 @@ from rich.console import Console
 from activities.clients.kube.clusters import Clusters
 from worker.cli.audit import compare, connections, imports, keystone, openbao, resync
 from worker.cli.audit.finding import AuditFinding, AuditReport, ComparisonResult, Problem
-from worker.cli.audit.inventory import Inventory, read_inventory, ref_in_labels
+from worker.cli.audit.inventory import Inventory, read_inventory
 from worker.cli.audit.keystone import AcceptedAccess
 from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.doctor.check import CheckState
@@ -25,6 +25,7 @@ from worker.cli.keystone import config, stored_credential
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
+from worker.cli.output.names import qualified_namespace
 from workflows.api import probed_login
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_GROUP
@@ -178,9 +179,10 @@ class _Audit:
         }
 
     async def _audit_children(self, planes: list[ControlPlane], inventory: Inventory) -> ComparisonResult:
-        existing = {ref_in_labels(ref) for ref in inventory.refs.values()} | {order.ref for order in inventory.orders}
+        existing = inventory.by_labels.keys() | inventory.refs.keys()
         searched = await leftovers.search(self.clusters, self.registry, existing)
         findings = list(_find_orders_without_children(inventory, planes, self.registry))
+        findings += _find_orders_that_left_their_plane(inventory, planes)
         for check in searched.findings:
             if check.state is CheckState.FAIL:
                 findings.append(AuditFinding(problem=Problem.LEFT_OVER, text=check.text, remedy=check.remedy))
@@ -193,7 +195,7 @@ class _Audit:
         if inventory.failed_lists:
             # Skip OpenBao, because the role and the backup of an unread order would be reported as orphaned.
             return ComparisonResult(errors=["OpenBao was not audited, because some orders could not be read"])
-        return await openbao.audit_openbao(bao, self.clusters.management, planes, inventory, self.registry)
+        return await openbao.audit_openbao(bao, self.clusters.management, planes, inventory)
 
     async def _audit_connections(self, planes: list[ControlPlane]) -> ComparisonResult:
         bao = openbao.client()
@@ -223,13 +225,8 @@ class _Audit:
         else:
             async with stored_credential.korc_admin_cloud(management, plane) as korcs:
                 state = await asyncio.to_thread(keystone.read, korcs, to_read, plane.keystone_id)
-        differences = list(compare.findings(plane, inventory, state, self.shared_types))
-        return ComparisonResult(
-            findings=[difference for difference in differences if not difference.is_note],
-            notes=[difference for difference in differences if difference.is_note],
-            errors=state.errors,
-            skipped=state.skipped,
-        )
+        result = ComparisonResult.of(compare.findings(plane, inventory, state, self.shared_types))
+        return replace(result, errors=state.errors, skipped=state.skipped)
 
 
 async def _run_all(comparisons: dict[str, Callable[[], Awaitable[ComparisonResult]]]) -> Results:
@@ -260,12 +257,12 @@ def _find_orders_without_children(
     """Reports Ready orders that have none of their K-ORC children, which the watcher should have repaired."""
     keys = {plane.key for plane in planes}
     with_children = {
-        owned.order.uid
+        owned.order.ref
         for owned in inventory.children
         if owned.order and owned.child.kind.group == KORC_GROUP and not imports.grants_nothing(owned)
     }
     for order in inventory.orders:
-        if order.uid in with_children or order.control_plane not in keys or not inventory.is_serving(order):
+        if order.ref in with_children or order.control_plane not in keys or not inventory.is_serving(order):
             continue
         if any(declaration.resource.group == KORC_GROUP for declaration in registry[order.kind].children):
             yield AuditFinding(
@@ -274,6 +271,30 @@ def _find_orders_without_children(
                 text="the order is Ready, but has no K-ORC object",
                 remedy=f"c5c3-orders doctor, and then c5c3-orders resync {order.ref.workflow_id}",
             )
+
+
+def _find_orders_that_left_their_plane(inventory: Inventory, planes: list[ControlPlane]) -> Iterator[AuditFinding]:
+    """Reports orders on target clusters that name none of the planes beside their children.
+
+    The comparisons select children by their order's plane, so such an edit would hide them.
+    """
+    homes = {plane.namespace for plane in planes}
+    known = {plane.key: plane.namespace for plane in inventory.planes}
+    for owned in inventory.children:
+        order = owned.order or inventory.by_labels.get(owned.ref)
+        home = owned.child.metadata.namespace
+        if order is None or not order.ref.cluster or home not in homes or known.get(order.control_plane) == home:
+            continue
+        tenant = qualified_namespace(order.namespace, order.cluster)
+        yield AuditFinding(
+            problem=Problem.CHANGED,
+            order=order.ref.workflow_id,
+            text=(
+                f"the order has child objects in namespace {home}, but spec.controlPlaneRef names no ControlPlane"
+                " there, so they are neither reconciled nor audited"
+            ),
+            remedy=f"Restore the field or the ControlPlane. To end the namespace's access: c5c3-orders revoke {tenant}",
+        )
 
 
 def _print_report(console: Console, result: AuditReport) -> None:

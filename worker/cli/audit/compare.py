@@ -17,7 +17,7 @@ from worker.cli.audit.inventory import Inventory, OwnedChild
 from worker.cli.audit.keystone import NOUNS, AcceptedAccess, KeystoneState, ResourcesToRead
 from worker.cli.keystone.lists import Row
 from workflows.api import kinds
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import PLANE_TYPES, ControlPlane
 from workflows.api.lockout import Lockout
 from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 from workflows.children.state import command_to_recreate
@@ -269,14 +269,17 @@ def _services_of_the_same_type(
             continue
         type_ = in_catalog[id_]["type"]
         names = set(types.get_all_types(type_))
-        if owned.ref.kind == kinds.KEYSTONE_CATALOG_ENTRY.kind and not names.isdisjoint(shared_types):
+        is_entry = owned.ref.kind == kinds.KEYSTONE_CATALOG_ENTRY.kind
+        if is_entry and not names.isdisjoint(shared_types):
             continue
         for other_id, row in in_catalog.items():
             name = row.get("name") or ""
             if other_id == id_ or row["type"] not in names or name.startswith(adoption.INTERIM):
                 continue
             text = f"clients that look up {type_!r} may get service {name!r} ({other_id}) of type {row['type']!r}"
-            if other := all_resources["service"].get(other_id):
+            if is_entry and not names.isdisjoint(PLANE_TYPES):
+                remedy = f"The type is reserved for the cloud's own service, so {_advice_to_unregister(owned)}"
+            elif other := all_resources["service"].get(other_id):
                 remedy = f"If that is not intended: {_advice_to_unregister(owned)}, or {_advice_to_unregister(other)}"
             else:
                 remedy = f"If that is not intended: openstack service set --disable {other_id}"

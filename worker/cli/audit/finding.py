@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import Enum
 
@@ -50,6 +51,14 @@ class ComparisonResult:
     errors: list[str] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
     notes: list[AuditFinding] = field(default_factory=list)
+
+    @classmethod
+    def of(cls, differences: Iterable[AuditFinding]) -> ComparisonResult:
+        """Sorts the differences into findings and notes."""
+        result = cls()
+        for difference in differences:
+            (result.notes if difference.is_note else result.findings).append(difference)
+        return result
 
 
 class AuditReport(Model):

@@ -18,6 +18,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.declared import ORDER_KINDS
 from workflows.keystone import korc
+from workflows.keystone.projects import allowed_existing_projects
 from workflows.reconcile.naming import keystone_name_key
 
 BY_NAME = {kinds.KORC_ROLE: "role", kinds.KORC_KEYSTONE_GROUP: "group", kinds.KORC_DOMAIN: "domain"}
@@ -83,22 +84,35 @@ def _advice_to_accept_rename(resource_type: str, owned: OwnedChild) -> str:
 
 
 def moved_project(plane: ControlPlane, owned: OwnedChild, row: Row, state: KeystoneState) -> Iterator[AuditFinding]:
-    """Reports an existing project whose name, or whose domain's name, differs from its order's."""
+    """Reports an existing project whose name, or whose domain's name, differs from its plane's or its order's."""
     if owned.order is None:
         return
     spec = KeystoneProjectSpec.model_validate(owned.order.spec)
-    name = spec.effective_name(owned.ref.name)
-    domain = spec.effective_domain(plane.admin_domain)
+    ordered = (spec.effective_name(owned.ref.name), spec.effective_domain(plane.admin_domain))
+    entries = [entry for entry in allowed_existing_projects(plane, owned.order.ref) if entry.id == row["id"]]
     # If the domain could not be read, assume that it is unchanged. The audit has already recorded that error.
-    actual_domain = state.names.get(("domain", row["domain_id"])) or domain
-    if _is_same_name(row["name"], name) and _is_same_name(actual_domain, domain):
-        return
-    text = f"project {name!r} of domain {domain!r} ({row['id']}) is now {row['name']!r} of domain {actual_domain!r}"
-    remedy = "To accept the new name, see docs/how-to/existing-projects.md#accept-a-rename. Otherwise: "
-    if not _is_same_name(row["name"], name):
-        remedy += f"openstack project set --name={quote(name)} {row['id']}"
+    actual_domain = state.names.get(("domain", row["domain_id"]))
+
+    def is_current(name: str, domain: str) -> bool:
+        return _is_same_name(row["name"], name) and _is_same_name(actual_domain or domain, domain)
+
+    remedy = "To accept the new name, see docs/how-to/existing-projects.md#accept-a-rename"
+    if entries and not any(is_current(entry.name, entry.domain_name) for entry in entries):
+        # Suggest only a name from the ControlPlane, because a tenant can edit the order on a target cluster.
+        name, domain = entries[0].name, entries[0].domain_name
+        if not _is_same_name(row["name"], name):
+            remedy += f". Otherwise: openstack project set --name={quote(name)} {row['id']}"
+        else:
+            remedy += f". Otherwise: openstack domain set --name={quote(domain)} {row['domain_id']}"
+    elif not is_current(*ordered):
+        name, domain = ordered
+        remedy += f". If the order was edited instead: c5c3-orders explain {owned.order.ref.workflow_id}"
     else:
-        remedy += f"openstack domain set --name={quote(domain)} {row['domain_id']}"
+        return
+    text = (
+        f"project {name!r} of domain {domain!r} ({row['id']}) is now {row['name']!r} of domain"
+        f" {actual_domain or domain!r}"
+    )
     yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)
 
 

@@ -1,6 +1,7 @@
 """Compares OpenBao's database roles and backups with the orders. It lists names, and reads no secret.
 
-A namespace's backups are in the mount that its secret store names.
+A namespace's backups are in the mount that its secret store names. A role is in use if the generator that fetches
+from it belongs to an order. The order's status does not count, because a tenant can write it on a target cluster.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
+from shlex import quote
 from typing import NamedTuple
 
 import hvac
@@ -20,13 +22,14 @@ from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.cli.audit.finding import AuditFinding, ComparisonResult, Problem
 from worker.cli.audit.inventory import Inventory
+from worker.cli.cluster.orders import Order
 from worker.cli.keystone.lists import for_each
 from worker.cli.output.errors import CommandError
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CLUSTER_SECRET_STORE, MARIADB_DATABASE, PUSH_SECRET, STORE_KINDS
+from workflows.api.kinds import CLUSTER_SECRET_STORE, MARIADB_DATABASE, PUSH_SECRET, STORE_KINDS, VAULT_DYNAMIC_SECRET
 from workflows.api.openbao import ENGINE
 from workflows.children.state import command_to_recreate
-from workflows.declaration.kind import DeclaredKinds
+from workflows.mariadbdatabase.manifests import role_name
 
 _IF_OURS = "Unless it belongs to another management cluster"
 _FOLDERS = {"openstack/keystone": "service-accounts/", "openstack/rabbitmq": ""}
@@ -45,7 +48,7 @@ class KeyValueMount(NamedTuple):
 
     def deletion(self, key: str) -> str:
         path, below = self._split(key)
-        return f"bao kv {'metadata delete' if self.versioned else 'delete'} -mount={path} {below}"
+        return f"bao kv {'metadata delete' if self.versioned else 'delete'} -mount={quote(path)} {quote(below)}"
 
     def _split(self, key: str) -> tuple[str, str]:
         if self.path:
@@ -74,11 +77,7 @@ def client() -> hvac.Client | None:
 
 
 async def audit_openbao(
-    client: hvac.Client,
-    management: Cluster,
-    planes: Sequence[ControlPlane],
-    inventory: Inventory,
-    registry: DeclaredKinds,
+    client: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], inventory: Inventory
 ) -> ComparisonResult:
     """Finds the database roles and backups that are missing or left over.
 
@@ -88,12 +87,12 @@ async def audit_openbao(
 
     def findings() -> list[AuditFinding]:
         return [
-            *_check_database_roles(client, planes, inventory, registry),
+            *_check_database_roles(client, planes, inventory),
             *_check_backups(client, planes, inventory, stores),
         ]
 
     try:
-        return ComparisonResult(findings=await asyncio.to_thread(findings))
+        return ComparisonResult.of(await asyncio.to_thread(findings))
     except (VaultError, RequestException, OSError) as error:
         raise CommandError(f"OpenBao at {client.url} cannot be read: {' '.join(str(error).split())}") from None
 
@@ -118,19 +117,20 @@ def _list_keys(client: hvac.Client, path: str) -> list[str]:
 
 
 def _check_database_roles(
-    client: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, registry: DeclaredKinds
+    client: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory
 ) -> Iterator[AuditFinding]:
     """Reports each MariaDBDatabase without its role in OpenBao, and each such role without an order."""
     roles = set(_list_keys(client, f"{ENGINE}/roles"))
-    keys = {plane.key for plane in planes}
-    ordered = set()
+    by_key = {plane.key: plane for plane in planes}
+    used, possible_owners = _roles_of_generators(inventory)
     for order in inventory.orders:
-        if order.kind != MARIADB_DATABASE.kind:
+        plane = by_key.get(order.control_plane)
+        if order.kind != MARIADB_DATABASE.kind or plane is None:
             continue
-        stem = registry[order.kind].marks(inventory.refs[order.uid], "").prefix.removesuffix("-")
-        role = order.status.get("roleName") or f"order.{order.control_plane.partition('/')[0]}.{stem}"
-        ordered.add(role)
-        if inventory.is_serving(order) and order.control_plane in keys and role not in roles:
+        role = role_name(inventory.refs[order.ref], plane.namespace)
+        if plane.assigns(order.namespace, order.ref.cluster):
+            possible_owners[role] = order
+        if inventory.is_serving(order) and role not in roles:
             yield AuditFinding(
                 problem=Problem.MISSING,
                 order=order.ref.workflow_id,
@@ -138,16 +138,49 @@ def _check_database_roles(
                 remedy=f"c5c3-orders resync {order.ref.workflow_id}",
             )
     prefixes = tuple(f"order.{plane.namespace}." for plane in planes)
-    for role in sorted(roles - ordered):
-        # Do not report an order's short-lived roles, whose names are that of its main role plus a suffix.
-        if role.startswith(prefixes) and role.rpartition("-")[0] not in ordered:
-            # Without -sync, OpenBao only queues the revocation, so a failure would go unnoticed.
-            command = f"bao lease revoke -sync -prefix {ENGINE}/creds/{role}/ && bao delete {ENGINE}/roles/{role}"
-            yield AuditFinding(
-                problem=Problem.LEFT_OVER,
-                text=f"the role {role} in OpenBao has no order",
-                remedy=f"{_IF_OURS}: {command}",
-            )
+    for role in sorted(roles - used):
+        # The name of an order's short-lived role is that of its main role plus a suffix.
+        main_role = role.rpartition("-")[0]
+        if role.startswith(prefixes) and main_role not in used:
+            yield _report_unused_role(role, possible_owners.get(role) or possible_owners.get(main_role))
+
+
+def _roles_of_generators(inventory: Inventory) -> tuple[set[str], dict[str, Order]]:
+    """Returns the roles whose generator has an order, and the possible order of each other generator's role.
+
+    A possible order has the same namespace and name under another cluster name, as after a cluster's rename.
+    """
+    on_targets = {(order.kind, order.ref.key): order for order in inventory.orders if order.ref.cluster}
+    used = set()
+    possible_owners = {}
+    for owned in inventory.children:
+        if owned.child.kind != VAULT_DYNAMIC_SECRET or owned.ref.kind != MARIADB_DATABASE.kind:
+            continue
+        role = role_name(owned.ref, owned.child.metadata.namespace)
+        if owned.order or owned.ref in inventory.by_labels:
+            used.add(role)
+        elif owned.ref.cluster and (namesake := on_targets.get((owned.ref.kind, owned.ref.key))):
+            possible_owners[role] = namesake
+    return used, possible_owners
+
+
+def _report_unused_role(role: str, possible_owner: Order | None) -> AuditFinding:
+    if possible_owner is not None:
+        name = possible_owner.ref.workflow_id
+        return AuditFinding(
+            problem=Problem.NO_ORDER,
+            order=name,
+            text=f"the role {role} in OpenBao is named after this order, but no child object links the two",
+            remedy=f"c5c3-orders explain {name}",
+            is_note=True,
+        )
+    # Without -sync, OpenBao only queues the revocation, so a failure would go unnoticed.
+    revocation = f"bao lease revoke -sync -prefix {quote(f'{ENGINE}/creds/{role}/')}"
+    return AuditFinding(
+        problem=Problem.LEFT_OVER,
+        text=f"the role {role} in OpenBao has no order",
+        remedy=f"{_IF_OURS}: {revocation} && bao delete {quote(f'{ENGINE}/roles/{role}')}",
+    )
 
 
 def _mounts_by_namespace(
