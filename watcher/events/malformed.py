@@ -12,5 +12,5 @@ def unless_malformed(read: Callable[[], T]) -> T | None:
     """Returns the result of `read`, or None if the object has an unexpected shape."""
     try:
         return read()
-    except (AttributeError, KeyError, TypeError, ValueError, RecursionError):
+    except (ArithmeticError, AttributeError, KeyError, TypeError, ValueError, RecursionError):
         return None

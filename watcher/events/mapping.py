@@ -20,6 +20,7 @@ from workflows.api.kinds import (
 )
 from workflows.api.openbao import CLIENT
 from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE
+from workflows.api.validation.order import is_addressable
 from workflows.children.controller import Keeps
 from workflows.declaration.kind import Registry
 from workflows.declaration.plane import AwaitedDependency
@@ -82,6 +83,7 @@ class EventSource:
     is_child               the objects are created for the orders that they affect
     irrelevant_when_ready  whether a Ready order can ignore this state, if only the controller changed the object
     children_to_keep       returns an order's predicate for the names of children that may stay; others are removed
+    well_formed            returns an object of a target cluster without its malformed parts
     """
 
     kind: Kind
@@ -97,6 +99,7 @@ class EventSource:
     is_child: bool = False
     irrelevant_when_ready: Callable[[Object], bool] = never
     children_to_keep: Callable[[OrderRef, Object], Keeps | None] = keeps_all_children
+    well_formed: Callable[[Object], Object] = lambda body: body
 
     @property
     def metadata_only(self) -> bool:
@@ -116,7 +119,7 @@ def by_own_name(kind: Kind, is_managed: Callable[[Object], bool] = lambda _body:
     """Maps an order's object to its own reference, or to nothing if this installation does not manage it."""
 
     def orders(cluster: str, body: Object) -> Iterable[OrderRef]:
-        if is_managed(body):
+        if is_addressable(_namespace(body), body["metadata"]["name"]) and is_managed(body):
             yield OrderRef(kind=kind.kind, cluster=cluster, namespace=_namespace(body), name=body["metadata"]["name"])
 
     return orders
@@ -168,7 +171,8 @@ def by_owner(kind: Kind) -> Mapper:
         for owner in body["metadata"].get("ownerReferences") or ():
             group, slash, _ = owner["apiVersion"].partition("/")
             is_of_kind = bool(slash) and group == kind.group and owner["kind"] == kind.kind
-            if is_of_kind and owner.get("controller") is True:
+            # An API server accepts any text as an owner's name, and that name becomes part of a workflow ID.
+            if is_of_kind and owner.get("controller") is True and is_addressable(_namespace(body), owner["name"]):
                 yield OrderRef(kind=kind.kind, cluster=cluster, namespace=_namespace(body), name=owner["name"])
 
     return orders

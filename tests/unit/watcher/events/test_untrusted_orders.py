@@ -1,0 +1,60 @@
+"""A target cluster can send any order. The watcher signals it, and keeps working for all others."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.admission.corpus import mutated
+from tests.support.watcher.handlers import DELETING, House
+from tests.support.watcher.objects import Object, order, owned
+from workflows.api.kinds import SECRET
+from workflows.api.validation.status import STATUS
+from workflows.declaration.kind import OrderKind
+from workflows.reconcile.order import OrderRef
+from workflows.registry import REGISTRY
+
+JUNK = ("text", "\ud800", 10**400, -1, float("inf"), True, ["text"], [{}], {"name": {}}, "9999-12-31T23:59:59-23:00")
+
+
+@pytest.mark.parametrize("kind", [kind for kind in REGISTRY if kind.on_targets], ids=lambda kind: kind.name)
+def test_malformed_order_is_indexed_and_signaled_until_it_is_gone(kind: OrderKind) -> None:
+    paths = [
+        "spec",
+        "status",
+        *(f"spec.{name}" for name in kind.spec.rules.fields),
+        *(f"metadata.{name}" for name in ("uid", "labels", "annotations", "generation", "creationTimestamp")),
+    ]
+    house = House()
+    handler = house.handler(kind.resource, "edge-1")
+    handler.on_list_page([])
+    ref = OrderRef(kind=kind.name, cluster="edge-1", namespace="team-a", name="reporting")
+    bodies = [mutated(order(finalizers=[kind.finalizer]), {path: junk}, ()) for path in paths for junk in JUNK]
+    bodies += [
+        {**order(finalizers=[kind.finalizer]), "status": dict.fromkeys((*STATUS.fields, "account"), junk)}
+        for junk in JUNK
+    ]
+    for body in bodies:
+        for event in (body, mutated(body, {"metadata.deletionTimestamp": DELETING}, ())):
+            handler.on_event("MODIFIED", event)
+            assert (house.changed(), ref in house.index) == ({ref}, True), event
+            assert sum(house.index.statistics.counts().values()) == 1
+        handler.on_event("DELETED", body)
+        assert (house.changed(), ref in house.index) == ({ref}, False), body
+
+
+@pytest.mark.parametrize(
+    "body", [order("a@edge-2"), order("x" * 2000), order(namespace="team-b/other"), order(namespace=""), "text"]
+)
+def test_order_with_an_impossible_name_is_not_signaled(body: Object) -> None:
+    house = House()
+    handler = house.handler(REGISTRY["KeystoneProject"].resource, "edge-1")
+    handler.on_list_page([body])
+    handler.on_event("ADDED", body)
+    assert (house.changed(), house.cold) == (set(), [])
+
+
+@pytest.mark.parametrize(("owner", "signaled"), [("reporting", 1), ("a@edge-2", 0), ("x" * 2000, 0)])
+def test_secret_signals_only_an_owner_with_a_possible_name(owner: str, signaled: int) -> None:
+    house = House()
+    house.handler(SECRET, "edge-1").on_event("DELETED", owned("any", owner, kind="KeystoneUser"))
+    assert len(house.changed()) == signaled
