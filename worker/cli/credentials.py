@@ -6,6 +6,7 @@ It reads with the caller's own login, and never with that of a target cluster's 
 from __future__ import annotations
 
 import base64
+import re
 import sys
 
 from activities.clients.errors import ClusterError
@@ -13,7 +14,7 @@ from activities.clients.kube.cluster import Object
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster import lookup, orders
 from worker.cli.cluster.clients import CliClients, is_forbidden
-from worker.cli.output.errors import CommandError, print_stderr
+from worker.cli.output.errors import CONTROL_CHARACTERS, CommandError, print_stderr
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET
 from workflows.api.meta import Meta
 from workflows.declaration.kind import OrderKind
@@ -33,13 +34,20 @@ async def run(clients: CliClients, *, ref: OrderRef, key: str) -> int:
     if chosen not in data:
         raise CommandError(f"the Secret of {ref.workflow_id} has no key {chosen!r}, only {keys}")
     value = base64.b64decode(data[chosen])
-    if sys.stdout.isatty() and not value.endswith(b"\n"):
-        value += b"\n"
+    if sys.stdout.isatty():
+        value = _for_terminal(value)
     sys.stdout.buffer.write(value)
     sys.stdout.flush()
     if chosen == "clouds.yaml" and "cacert" in data and sys.stderr.isatty():
         print_stderr("Keystone uses a private CA. Also save the key cacert to a file, and set OS_CACERT to its path")
     return 0
+
+
+def _for_terminal(value: bytes) -> bytes:
+    """Returns the value with a final newline. Raises CommandError if it could control the terminal."""
+    if CONTROL_CHARACTERS.search(re.sub("\r?\n|\t", "", value.decode(errors="surrogateescape"))):
+        raise CommandError("the value contains control characters, so it is not printed. Redirect the output to a file")
+    return value if value.endswith(b"\n") else value + b"\n"
 
 
 async def read_delivered_secret(clients: CliClients, ref: OrderRef) -> dict[str, str]:

@@ -18,6 +18,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.cluster import lookup, orders
 from worker.cli.cluster.clients import CliClients, is_forbidden
 from worker.cli.cluster.orders import Order
+from worker.cli.cluster.validation import validated_body
 from worker.cli.output.errors import CommandError, print_stderr
 from workflows.api.controlplane import is_paused
 from workflows.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE
@@ -32,13 +33,14 @@ _POLL_SECONDS = 0.3
 class SelectedOrder:
     """The order that a command acts on, as it was read last.
 
+    raw   its body without invalid values
     gone  it was deleted meanwhile, and `raw` is its last state
     """
 
     def __init__(self, clients: CliClients, cluster: Cluster, ref: OrderRef, raw: Object) -> None:
         self.ref = ref
         self.kind = clients.registry[ref.kind]
-        self.raw = raw
+        self._remember(raw)
         self.gone = False
         self._cluster = cluster
         self._handled_before = self.status.get(LAST_RESYNC)
@@ -83,10 +85,11 @@ class SelectedOrder:
         after = {key: value for key, value in {**self.annotations, **changes}.items() if value is not None}
         if after == self.annotations:
             return True
-        body = {**self.raw, "metadata": {**self.raw["metadata"], "annotations": after}}
+        meta = {**self._stored["metadata"], "namespace": self.ref.namespace, "name": self.ref.name}
+        body = {**self._stored, "metadata": {**meta, "annotations": after}}
         # Use an update, because the credential for a target cluster has no permission to patch orders.
         try:
-            self.raw = await self._cluster.update(self.kind.resource, body)
+            self._remember(await self._cluster.update(self.kind.resource, body))
         except Conflict:
             await self._read_again()
             return False
@@ -151,10 +154,15 @@ class SelectedOrder:
 
     async def _read_again(self) -> None:
         raw = await self._cluster.get(self.kind.resource, self.ref.namespace, self.ref.name)
-        if raw is None or raw["metadata"]["uid"] != self.raw["metadata"]["uid"]:
+        if raw is None or validated_body(self.kind.resource, raw)["metadata"]["uid"] != self.raw["metadata"]["uid"]:
             self.gone = True
         else:
-            self.raw = raw
+            self._remember(raw)
+
+    def _remember(self, stored: Object) -> None:
+        # Keep the stored body for updates, which must not remove the values that the validation has dropped.
+        self._stored = stored
+        self.raw = validated_body(self.kind.resource, stored)
 
 
 @asynccontextmanager

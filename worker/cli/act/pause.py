@@ -15,7 +15,7 @@ from worker.cli.output.errors import print_stderr
 from workflows.api.controlplane import PAUSED, is_paused
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Model
-from workflows.reconcile.order import OrderRef, plane_of
+from workflows.reconcile.order import OrderRef
 
 
 class PauseResult(Model):
@@ -44,8 +44,8 @@ async def pause(clients: CliClients, *, named: Sequence[OrderName], output: str,
             print(f"{result.order}: {changed if result.changed else unchanged}", flush=True)
         if paused:
             _warn_of_expiry(selected_order)
-        else:
-            await _warn_of_paused_plane(clients, *plane_of(selected_order.raw))
+        elif plane := selected_order.order.control_plane:
+            await _warn_of_paused_plane(clients, *plane.split("/"))
     if output in show.DATA:
         show.print_data(PauseResults(orders=results) if len(named) > 1 else results[0], output)
     return 0

@@ -18,10 +18,12 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, UnregisteredCluster, namespaces_of
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster.clients import describe_error, is_forbidden
-from worker.cli.output.errors import CommandError, sanitize_line
+from worker.cli.cluster.validation import MalformedOrder, validated_body
+from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
 from workflows.api.controlplane import NOT_REPORTED
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER, Kind
 from workflows.api.meta import Condition, Meta, Model, find_condition
+from workflows.api.validation.order import is_addressable
 from workflows.controlplane.eligibility import is_manageable
 from workflows.reconcile import conditions as status_writer
 from workflows.reconcile import settings
@@ -57,7 +59,7 @@ class Order(Model):
     foreign      it is a ControlPlane that the product has not reported on
     awaits_turn  it is new, and the watcher may not have started its run because other orders come first
     in_progress  its generation has no status yet, or a condition has changed a moment ago
-    raw          its spec and its status
+    raw          its spec and its status, without invalid values
     """
 
     kind: str
@@ -174,8 +176,15 @@ class OrderSource(NamedTuple):
     async def connect(self, clusters: Clusters) -> Cluster:
         return await clusters.get("" if self.cluster == MANAGEMENT else self.cluster)
 
-    def order(self, raw: Object) -> Order:
-        return order_of(self.kind, self.cluster, raw)
+    def orders(self, items: Sequence[Object]) -> list[Order]:
+        """Summarizes the listed objects. It skips a malformed one with a warning, so that it cannot hide the others."""
+        summaries = []
+        for raw in items:
+            try:
+                summaries.append(order_of(self.kind, self.cluster, raw))
+            except MalformedOrder as error:
+                print_stderr(f"{self.cluster}: warning: {error}")
+        return summaries
 
     def covers(self, order: Order) -> bool:
         same = (order.cluster, order.kind) == (self.cluster, self.kind.kind)
@@ -233,7 +242,7 @@ async def list_orders(
     async def read(source: OrderSource) -> list[Order] | FailedList:
         try:
             answer = await (await source.connect(clusters)).list(source.kind, source.namespace, labels=selector)
-            return [source.order(item) for item in answer["items"]]
+            return source.orders(answer["items"])
         except Exception as error:
             if selector and isinstance(error, ClusterError) and error.status == 400:
                 raise CommandError(f"{selector!r} is not a label selector: {error}", 2) from None
@@ -278,7 +287,8 @@ async def with_known_clusters(clusters: Clusters, error: UnregisteredCluster) ->
 
 
 def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
-    """Summarizes an order from its API object."""
+    """Summarizes an order from its API object. Raises `MalformedOrder`."""
+    raw = validated_body(kind, raw)
     meta = Meta.model_validate(raw["metadata"])
     conditions = conditions_of(raw)
     ready = find_condition(conditions, READY)
@@ -374,9 +384,9 @@ def _redundant_ready_messages(false_conditions: Sequence[Condition]) -> set[str]
 
 
 def plane_key(raw: Object) -> str:
-    """Returns NAMESPACE/NAME of the order's plane. Empty if it names no plane."""
-    parts = plane_of(raw)
-    return "/".join(parts) if all(parts) else ""
+    """Returns NAMESPACE/NAME of the order's plane. Empty if no plane can have that name, which the CRDs allow."""
+    namespace, name = plane_of(raw)
+    return f"{namespace}/{name}" if is_addressable(namespace, name) else ""
 
 
 def conditions_of(raw: Object) -> tuple[Condition, ...]:

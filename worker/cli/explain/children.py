@@ -79,10 +79,12 @@ async def search(
     children: dict[tuple[str, str, str, str], ExplainedChild] = {}
     for (scope, kind), items in zip(queries, answers, strict=True):
         for item in items:
-            meta = Meta.model_validate(item["metadata"])
-            if marks.owns(meta) or _is_fetched_secret(order, kind, meta, ref):
-                child = explained_child(kind, scope.cluster.name or MANAGEMENT, item)
-                children[child.kind, child.cluster, child.namespace, child.name] = child
+            # A target cluster can return a malformed object, which must not hide the other children.
+            with missing_sections.reading(f"a {kind.kind} in {scope.namespace or 'another namespace'}"):
+                meta = Meta.model_validate(item["metadata"])
+                if marks.owns(meta) or _is_fetched_secret(order, kind, meta, ref):
+                    child = explained_child(kind, scope.cluster.name or MANAGEMENT, item)
+                    children[child.kind, child.cluster, child.namespace, child.name] = child
     return sorted(children.values(), key=lambda child: (child.cluster, child.kind, child.name))
 
 

@@ -20,6 +20,7 @@ from worker.cli.cluster import lookup, orders
 from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.cluster.orders import Order
 from worker.cli.cluster.rotations import CredentialDates, credential_of, expiry_of_order
+from worker.cli.cluster.validation import validated_body
 from worker.cli.consumers import stale
 from worker.cli.explain import children, runs
 from worker.cli.explain.children import ExplainedChild
@@ -31,6 +32,7 @@ from worker.cli.output.show import Advice
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Condition, Model
+from workflows.api.validation.order import is_addressable
 from workflows.children.declared import ChildLocation
 from workflows.declaration.kind import OrderKind
 from workflows.reconcile.order import OrderRef, plane_of
@@ -136,6 +138,7 @@ async def _read_order(
         raw = await order_cluster.get(resource, ref.namespace, ref.name)
         if raw is None:
             return order_cluster, None, None
+        raw = validated_body(resource, raw)
         return order_cluster, raw, orders.order_of(resource, ref.cluster or MANAGEMENT, raw)
     return (await clients.clusters()).management, None, None
 
@@ -240,8 +243,8 @@ async def _read_plane(
     management: Cluster, namespace: str, name: str, missing_sections: MissingSections
 ) -> ControlPlane | None:
     with missing_sections.reading(_PLANE_PART):
-        # Replace an empty name with a placeholder, because the request would otherwise list all ControlPlanes.
-        if raw := await management.get(CONTROL_PLANE, namespace, name or "-"):
+        # Replace an empty or invalid name with a placeholder, because it would change the path of the request.
+        if raw := await management.get(CONTROL_PLANE, namespace, name if is_addressable(namespace, name) else "-"):
             return ControlPlane.model_validate(raw)
     return None
 

@@ -47,7 +47,7 @@ class EventPrinter:
 
     def show(self, event: OrderEvent) -> None:
         if self._output == "json":
-            print(event.model_dump_json(by_alias=True), flush=True)
+            print(show.printable_json(event.model_dump_json(by_alias=True)), flush=True)
         elif self._output == "yaml":
             print("---")
             show.print_data(event, "yaml")
@@ -126,7 +126,7 @@ class OrderWatch:
                 list_has_failed = False
                 # Ignore a broken watch. The loop lists again, and reports an error only if that fails too.
                 with suppress(Exception):
-                    self._handle_list(source, [source.order(raw) for raw in listed["items"]])
+                    self._handle_list(source, source.orders(listed["items"]))
                     await self._watch(cluster, source, version)
             await asyncio.sleep(_RETRY_SECONDS)
 
@@ -134,12 +134,15 @@ class OrderWatch:
         events = cluster.watch(source.kind, source.namespace, version, labels=source.selector, seconds=_WATCH_SECONDS)
         async with aclosing(events):
             async for event in events:
-                if event["type"] != "BOOKMARK":
-                    self._handle_change(source.order(event["object"]), is_deleted=event["type"] == "DELETED")
+                if event["type"] == "BOOKMARK":
+                    continue
+                for order in source.orders([event["object"]]):
+                    self._handle_change(order, is_deleted=event["type"] == "DELETED")
 
     def _handle_list(self, source: OrderSource, listed_orders: Sequence[Order]) -> None:
-        uids = {order.uid for order in listed_orders}
-        gone = [order for order in self._known.values() if source.covers(order) and order.uid not in uids]
+        listed = {(order.ref, order.uid) for order in listed_orders}
+        covered = filter(source.covers, self._known.values())
+        gone = [order for order in covered if (order.ref, order.uid) not in listed]
         for order in gone:
             self._handle_change(order, is_deleted=True)
         for order in listed_orders:

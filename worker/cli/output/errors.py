@@ -12,6 +12,9 @@ import click
 from worker.cli.output.response_bodies import simplify_bodies
 from worker.cli.output.suggestions import with_cluster_options
 
+CONTROL_CHARACTERS = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]+")
+"""Characters that control a terminal, break a line, change the direction of text, or cannot be encoded."""
+
 
 class CommandError(click.ClickException):
     """The command has failed.
@@ -53,4 +56,4 @@ def sanitize_line(text: str) -> str:
 
     All printed text passes through here, so this also completes the commands that it suggests.
     """
-    return re.sub(r"[\x00-\x1f\x7f-\x9f]+", " ", with_cluster_options(simplify_bodies(text))).strip()
+    return CONTROL_CHARACTERS.sub(" ", with_cluster_options(simplify_bodies(text))).strip()

@@ -19,7 +19,7 @@ from rich.console import Console
 from rich.text import Text
 
 from worker.cli.output import yaml_text
-from worker.cli.output.errors import error_fields, sanitize_line
+from worker.cli.output.errors import CONTROL_CHARACTERS, error_fields, sanitize_line
 from worker.cli.output.suggestions import with_cluster_options
 
 Advice = Annotated[str, PlainSerializer(with_cluster_options)]
@@ -75,7 +75,13 @@ def print_data(model: BaseModel, output: str, failure: str = "", exit_code: int 
     if output == "yaml":
         print(yaml_text.dump(fields), end="", flush=True)
     else:
-        print(json.dumps(fields, indent=2, ensure_ascii=False))
+        print(printable_json(json.dumps(fields, indent=2, ensure_ascii=False)))
+
+
+def printable_json(document: str) -> str:
+    """Escapes the control characters that JSON allows in a string."""
+    lines = document.split("\n")
+    return "\n".join(CONTROL_CHARACTERS.sub(lambda match: json.dumps(match[0])[1:-1], line) for line in lines)
 
 
 def styled(text: str, style: str = "") -> Text:

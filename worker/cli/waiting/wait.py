@@ -12,6 +12,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.arguments import OrderName, Selection, WaitGoal
 from worker.cli.cluster import lookup, orders, rotations
 from worker.cli.cluster.clients import CliClients, describe_error
+from worker.cli.cluster.validation import validated_body
 from worker.cli.listing import selecting
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
@@ -185,6 +186,7 @@ async def _read_obstacle(clients: CliClients, order: _AwaitedOrder) -> str:
         if order.uid:
             raise CommandError(f"{ref.workflow_id} was deleted")
         raise await lookup.not_found_error(clients, ref)
+    raw = validated_body(order.kind, raw)
     if awaits_deletion and order.uid not in ("", raw["metadata"]["uid"]):
         # The UID has changed, so the awaited order was deleted, and this is a new one with the same name.
         return ""

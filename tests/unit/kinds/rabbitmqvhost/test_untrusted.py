@@ -97,6 +97,8 @@ async def test_users_of_a_vhost_with_the_orders_tag_are_removed_although_childre
         {"passwordGeneration": 2**63 - 1, "revokedGeneration": 10**18},
         {"passwordGeneration": -5, "previousPasswordGeneration": -1},
         {"passwordGeneration": 7, "previousPasswordGeneration": 1, "previousPasswordDeleteAt": "9999-12-31T23:59:59Z"},
+        {"lastRotation": "9999-12-31T23:59:59Z"},
+        {"lastRotation": "8999-12-31T23:59:59Z"},
         {"vhost": "theirs", "username": "theirs-v1", "connectedUsers": ["theirs-v1"]},
     ],
     ids=str,
