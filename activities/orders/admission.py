@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-from functools import partial
 from typing import Any, NamedTuple
 
 from temporalio.exceptions import ApplicationError
@@ -12,21 +11,21 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
-from activities.orders.children import read_children
 from activities.orders.cluster_names import ClusterNames
 from activities.orders.lockouts import LockoutReader
-from activities.orders.parsing import parse_order, with_lifted_pause, with_plane_pause, with_rotation
+from activities.orders.parsing import with_lifted_pause, with_plane_pause
 from activities.orders.planes import plane_of_tenant
+from activities.orders.validation import OrderValidator
 from activities.step.errors import will_be_retried
 from activities.step.options import StepOptions
 from workflows.api.controlplane import ControlPlane, parse_plane_for_namespace
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.lockout import Lockout
-from workflows.api.validation.order import ValidatedOrder, has_identity, is_addressable, validate_order
+from workflows.api.validation.order import has_identity, is_addressable
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.reconcile import gates
 from workflows.reconcile.concurrency import run_concurrently
-from workflows.reconcile.order import OrderRef, plane_of
+from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import (
     AdmissionResult,
     LifecycleState,
@@ -56,7 +55,7 @@ class AdmissionReader:
         self._clusters = clusters
         self._kinds = kinds
         self._cluster_names = cluster_names
-        self._options = options
+        self._validator = OrderValidator(clusters, kinds, cluster_names, options.target_check)
         self._lockouts = LockoutReader(clusters, cluster_names)
         self._namespaces = namespaces.NamespaceUidCache()
 
@@ -85,9 +84,7 @@ class AdmissionReader:
             _log.info("skipped: not managed by this installation", extra={"order": ref.workflow_id})
             return not_served
 
-        validated = await self._validate(ref, raw)
-        order = parse_order(validated.body, kind.finalizer, self._options.target_check)
-        order = with_rotation(order, kind, validated.body).model_copy(update={"invalid": validated.summary})
+        order = await self._validator.parse(ref, raw)
         oldest_name = (await self._cluster_names.names(ref, order.uid))[0]
         if oldest_name != ref.cluster:
             text = "skipped: cluster %s was first registered as %s, and the order is reconciled under that name"
@@ -95,16 +92,6 @@ class AdmissionReader:
             return not_served
         state = LifecycleState.DELETING if order.deleted else LifecycleState.PRESENT
         return OrderReadResult(AdmissionResult(state=state, order=order), raw, order_cluster)
-
-    async def _validate(self, ref: OrderRef, raw: Object) -> ValidatedOrder:
-        """Validates the order. Its children are read only for a value that an older CRD accepted."""
-        kind = self._kinds[ref.kind]
-        validate = partial(validate_order, kind.spec, {**raw, "kind": kind.name}, on_target=bool(ref.cluster))
-        validated = validate()
-        if not validated.has_legacy_value:
-            return validated
-        plane_namespace, _ = plane_of(validated.body)
-        return validate(children=await read_children(self._clusters.management, kind, ref, plane_namespace))
 
     async def read_without_gates(self, ref: OrderRef) -> AdmissionResult:
         """Reads the order and its plane."""

@@ -50,16 +50,9 @@ def access_revoked_failure(order: OrderRef, lockout: Lockout) -> GateFailure:
     )
 
 
-def check_spec(problems: str) -> GateFailure | None:
-    """Refuses an order that breaks the rules of its CRD, which a target cluster may not enforce."""
-    if not problems:
-        return None
-    return GateFailure(
-        reason=SPEC_INVALID,
-        message=f"{problems}. The order is frozen (not reconciled) until this is corrected. If you edited the value,"
-        " restore the previous one.",
-        requeue_after=FROZEN_SECONDS,
-    )
+def check_spec(message: str) -> GateFailure | None:
+    """Refuses an order that breaks the rules of its CRD. `message` is `ObservedOrder.invalid`."""
+    return GateFailure(reason=SPEC_INVALID, message=message, requeue_after=FROZEN_SECONDS) if message else None
 
 
 def prefix_taken_failure(prefix: str) -> GateFailure:

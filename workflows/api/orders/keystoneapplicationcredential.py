@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import ClassVar
 
+from workflows.api import kinds
 from workflows.api.meta import Model, NameRef
 from workflows.api.rotation import Generation, Schedule
 from workflows.api.secret import LoginSecretSpec
 from workflows.api.validation import common
 from workflows.api.validation.order import OrderSpec
+from workflows.api.validation.recorded import REFERENCED_ORDER, Recorded
 from workflows.api.validation.rules import Fields, Items, Text, one_of, set_of
 
 _ACCESS_RULE = Fields(
@@ -50,6 +53,11 @@ class KeystoneApplicationCredentialSpec(OrderSpec):
         },
         required={"controlPlaneRef": common.NO_PLANE, "userRef": common.NO_ORDER, "projectRef": common.NO_ORDER},
     )
+    immutable: ClassVar[Mapping[str, Recorded]] = {
+        "spec.userRef.name": Recorded(
+            kinds.KORC_APPLICATION_CREDENTIAL, "credential-v[0-9]+", "resource.userRef", REFERENCED_ORDER
+        )
+    }
 
     user_ref: NameRef
     project_ref: NameRef

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import ClassVar
 
+from workflows.api import kinds
 from workflows.api.orders.keystoneservice import Endpoint
 from workflows.api.validation import common
 from workflows.api.validation.order import OrderSpec
+from workflows.api.validation.recorded import FINAL_NAME, Recorded
 from workflows.api.validation.rules import PLACEHOLDER, Fields, Findings, Items, Refined, one_of
 from workflows.api.validation.urls import ENDPOINT_URL
 
@@ -33,6 +36,10 @@ class KeystoneCatalogEntrySpec(OrderSpec):
         },
         required={"controlPlaneRef": common.NO_PLANE, "serviceType": PLACEHOLDER},
     )
+    immutable: ClassVar[Mapping[str, Recorded]] = {
+        "spec.serviceType": Recorded(kinds.KORC_SERVICE, "service", "resource.type"),
+        "spec.serviceName": Recorded(kinds.KORC_SERVICE, "service", "resource.name", FINAL_NAME),
+    }
 
     service_type: str
     service_name: str = ""

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, ClassVar
 
 from pydantic import Field
 
+from workflows.api import kinds
 from workflows.api.meta import Status
 from workflows.api.validation import common
 from workflows.api.validation.order import OrderSpec
+from workflows.api.validation.recorded import Recorded
 from workflows.api.validation.rules import Boolean, Fields, Findings, Text
 
 
@@ -29,6 +32,9 @@ class KeystoneProjectSpec(OrderSpec):
         },
         required={"controlPlaneRef": common.NO_PLANE},
     )
+    immutable: ClassVar[Mapping[str, Recorded]] = {
+        "spec.projectName": Recorded(kinds.KORC_PROJECT, "project", "resource.name")
+    }
 
     project_name: str = ""
     existing: bool = False

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import ClassVar
 
 from pydantic import Field
 
+from workflows.api import kinds
 from workflows.api.meta import Status
 from workflows.api.rotation import Generation, Schedule, Time
 from workflows.api.secret import UserSecretSpec
 from workflows.api.validation import common
 from workflows.api.validation.order import OrderSpec
+from workflows.api.validation.recorded import FINAL_NAME, Recorded
 from workflows.api.validation.rules import Fields, Text
 
 
@@ -27,6 +30,9 @@ class KeystoneUserSpec(OrderSpec):
         },
         required={"controlPlaneRef": common.NO_PLANE},
     )
+    immutable: ClassVar[Mapping[str, Recorded]] = {
+        "spec.userName": Recorded(kinds.KORC_USER, "user", "resource.name", FINAL_NAME)
+    }
 
     user_name: str = ""
     password_generation: Generation = 1

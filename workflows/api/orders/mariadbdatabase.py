@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, ClassVar
 
+from workflows.api import kinds
 from workflows.api.meta import Status
 from workflows.api.secret import URL, SecretSpec
 from workflows.api.validation import common
 from workflows.api.validation.order import OrderSpec
+from workflows.api.validation.recorded import Recorded
 from workflows.api.validation.rules import PLACEHOLDER, Fields, Findings, Text, one_of, set_of
 
 RETAIN = "Retain"
@@ -34,6 +37,7 @@ class MariaDBDatabaseSpec(OrderSpec):
         },
         required={"controlPlaneRef": common.NO_PLANE},
     )
+    immutable: ClassVar[Mapping[str, Recorded]] = {"spec.databaseName": Recorded(kinds.DATABASE, "database", "name")}
 
     database_name: str = ""
     deletion_policy: str = ""

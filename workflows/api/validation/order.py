@@ -7,17 +7,19 @@ needs them, and retains the order's data. Malformed parts of the status and the 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlaneRef
 from workflows.api.meta import Model
 from workflows.api.validation.common import DNS_LABEL, LABEL_VALUE, METADATA_KEY, NO_PLANE, OBJECT_NAME
+from workflows.api.validation.recorded import Recorded
 from workflows.api.validation.rules import Entries, Fields, Findings, Integer, Items, Text, Violation
 from workflows.api.validation.status import TIME, well_formed_status
 
 _MOST_ANNOTATION_BYTES = 256 * 1024
+_MOST_VIOLATIONS_SHOWN = 3
 _UNLIMITED = 2**31
 _OPAQUE = Text(1024)
 
@@ -45,10 +47,12 @@ _METADATA = Fields(
 class OrderSpec(Model):
     """The base of the specs of kinds that can live on a target cluster.
 
-    rules  the rules of the CRD, except those that compare a value with its previous one
+    rules      the rules of the CRD, except those that compare a value with its previous one
+    immutable  where the children have the value of each immutable field, by the field's path
     """
 
     rules: ClassVar[Fields]
+    immutable: ClassVar[Mapping[str, Recorded]] = {}
 
     control_plane_ref: ControlPlaneRef
 
@@ -62,16 +66,28 @@ class ValidatedOrder:
     """An order's body without its invalid values.
 
     has_legacy_value  the spec has a value that only an older CRD accepted. It is valid only if the children have it
+    originals         the value to restore for each invalid field that is immutable. Empty if no child has shown it
     """
 
     body: dict[str, Any]
     violations: tuple[Violation, ...] = ()
     has_legacy_value: bool = False
+    originals: Mapping[str, str] = field(default_factory=dict)
 
     @property
-    def summary(self) -> str:
-        """The first violations as one sentence without a period, or "" if the order is valid."""
-        return "; ".join(map(str, self.violations[:3]))
+    def has_invalid_immutable(self) -> bool:
+        return not all(self.originals.values())
+
+    @property
+    def message(self) -> str:
+        """What is wrong and what to do, or "" if the order is valid."""
+        if not self.violations:
+            return ""
+        problems = "; ".join(map(str, self.violations[:_MOST_VIOLATIONS_SHOWN]))
+        advice = "Correct the order, or undo the edit that caused this."
+        if values := [f"{path} to {value!r}" for path, value in self.originals.items() if value]:
+            advice = f"Restore {' and '.join(values)}."
+        return f"{problems}. The order is frozen (not reconciled). {advice}"
 
 
 def is_addressable(namespace: Any, name: Any) -> bool:
@@ -88,11 +104,18 @@ def has_identity(body: Any) -> bool:
 
 
 def validate_order(
-    model: type[Model], body: Mapping[str, Any], *, on_target: bool, children: Sequence[Child] | None = None
+    model: type[Model],
+    body: Mapping[str, Any],
+    *,
+    on_target: bool,
+    children: Sequence[Child] | None = None,
+    original_plane: ControlPlaneRef | None = None,
 ) -> ValidatedOrder:
     """Validates an order against the rules of its spec's model. A kind without rules is returned as it is.
 
-    children  without them, a value that only an older CRD accepted counts as valid
+    children        without them, a value that only an older CRD accepted counts as valid
+    original_plane  the ControlPlane that has provisioned the order, if the spec names another one. It takes the place
+                    of that one, so that a teardown finds the children
     """
     if not issubclass(model, OrderSpec):
         return ValidatedOrder(dict(body))
@@ -101,10 +124,19 @@ def validate_order(
     if on_target:
         UID.read(meta.get("uid"), "metadata.uid", findings)
     spec = _valid_spec(model, body.get("spec"), meta.get("name", ""), findings)
+    originals = {
+        path: recorded.value(children or ())
+        for path, recorded in model.immutable.items()
+        if any(f"{path}.".startswith(f"{violation.path}.") for violation in findings.violations)
+    }
+    if original_plane is not None:
+        findings.reject("spec.controlPlaneRef", "is immutable, but no longer names the order's ControlPlane")
+        spec["controlPlaneRef"] = original_plane.model_dump()
+        originals |= {f"spec.controlPlaneRef.{key}": value for key, value in spec["controlPlaneRef"].items()}
     if findings.violations and "deletionPolicy" in model.rules.fields:
         spec["deletionPolicy"] = "Retain"
     valid = {**body, "metadata": meta, "spec": spec, "status": findings.status}
-    return ValidatedOrder(valid, tuple(findings.violations), findings.has_legacy_value)
+    return ValidatedOrder(valid, tuple(findings.violations), findings.has_legacy_value, originals)
 
 
 def _valid_spec(model: type[OrderSpec], raw: Any, order_name: str, findings: Findings) -> dict[str, Any]:

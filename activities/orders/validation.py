@@ -1,0 +1,140 @@
+"""Validates and parses an order, and reads what `workflows.api.validation` needs to know about its past.
+
+A valid order that is Ready, or was never edited, causes no request here.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from activities.clients.errors import NotServed
+from activities.clients.kube.cluster import Object
+from activities.clients.kube.clusters import Clusters
+from activities.orders.cluster_names import ClusterNames
+from activities.orders.parsing import parse_order, with_rotation
+from activities.projection.prefix import ChildPrefix
+from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlaneRef, parse_plane_for_namespace
+from workflows.api.kinds import CONTROL_PLANE, LEASE, SECRET, Kind
+from workflows.api.validation.order import ValidatedOrder, validate_order
+from workflows.children.declared import ChildLocation
+from workflows.declaration.kind import DeclaredKinds
+from workflows.reconcile import gates
+from workflows.reconcile.concurrency import run_concurrently
+from workflows.reconcile.naming import ownership_labels
+from workflows.reconcile.observed import parse_child
+from workflows.reconcile.order import OrderRef, holder_of
+from workflows.reconcile.payloads import ObservedOrder, StepInput
+
+
+class OrderValidator:
+    """Turns the body of an order into an `ObservedOrder` that has only valid values."""
+
+    def __init__(
+        self, clusters: Clusters, kinds: DeclaredKinds, cluster_names: ClusterNames, check_every: float
+    ) -> None:
+        self._clusters = clusters
+        self._kinds = kinds
+        self._cluster_names = cluster_names
+        self._check_every = check_every
+
+    async def parse(self, ref: OrderRef, raw: Object) -> ObservedOrder:
+        kind = self._kinds[ref.kind]
+        validate = partial(validate_order, kind.spec, {**raw, "kind": kind.name}, on_target=bool(ref.cluster))
+        validated = validate()
+        order = self._observed(ref, validated)
+        if gates.check_cluster_name(ref) or gates.check_order_name(ref):
+            # Such an order has no children, and its name cannot be part of a label selector.
+            return order
+
+        if _may_have_moved(ref, order) and (original := await self._original_plane(ref, order)):
+            validate = partial(validate, original_plane=original)
+            validated = validate()
+            order = self._observed(ref, validated)
+        if validated.has_legacy_value or (order.finalized and validated.has_invalid_immutable):
+            order = self._observed(ref, validate(children=await self._children(ref, order)))
+        return order
+
+    def _observed(self, ref: OrderRef, validated: ValidatedOrder) -> ObservedOrder:
+        kind = self._kinds[ref.kind]
+        order = with_rotation(parse_order(validated.body, kind.finalizer, self._check_every), kind, validated.body)
+        return order.model_copy(update={"invalid": validated.message})
+
+    async def _original_plane(self, ref: OrderRef, order: ObservedOrder) -> ControlPlaneRef | None:
+        """Returns the ControlPlane that has provisioned the order, if the spec names another one.
+
+        Children do not name their ControlPlane, but the name of a claim is derived from it. So this reveals no
+        ControlPlane that the order has not used.
+        """
+        kind = self._kinds[ref.kind]
+        management = self._clusters.management
+        claims = {
+            (lease["metadata"]["namespace"], lease["metadata"]["name"])
+            for lease in await self._held_leases(ref, order, None)
+        }
+        original = None
+        for namespace in sorted({namespace for namespace, _ in claims}):
+            for raw in (await management.list(CONTROL_PLANE, namespace))["items"]:
+                plane = parse_plane_for_namespace(raw, ref.namespace, ref.cluster)
+                claim = kind.identity.claim(ref, order.model_copy(update={"plane_key": plane.key}), plane)
+                if (namespace, claim) not in claims:
+                    continue
+                if plane.key == order.plane_key:
+                    return None
+                original = ControlPlaneRef(name=plane.metadata.name, namespace=namespace)
+        if original is None or original.namespace == order.plane_namespace:
+            return original
+        # An order that was taken over from CobaltCore has children without a claim. The claim that was found is then a
+        # leftover of an earlier order with this name.
+        owner = await ChildPrefix(management, kind, StepInput(ref=ref, order=order)).read_owner()
+        return None if owner.is_own else original
+
+    async def _children(self, ref: OrderRef, order: ObservedOrder) -> list[Child]:
+        """Returns the order's children in its ControlPlane's namespace, under any name of its cluster."""
+        kind = self._kinds[ref.kind]
+        namespace = order.plane_namespace
+        clusters = set(await self._own_names(ref, order))
+        for lease in await self._held_leases(ref, order, namespace):
+            if labelled_ref := kind.labelled_order(lease["metadata"]["labels"]):
+                clusters.add(labelled_ref.cluster)
+
+        async def read(resource: Kind) -> list[Child]:
+            return [parse_child(resource, item) for item in await self._list(resource, namespace, ref)]
+
+        resources = {each.resource for each in kind.children if each.location is not ChildLocation.ORDER}
+        listed = await run_concurrently(*map(read, sorted(resources, key=str)))
+        return [
+            child
+            for children in listed
+            for child in children
+            if (labelled_ref := kind.labelled_order(child.metadata.labels)) and labelled_ref.cluster in clusters
+        ]
+
+    async def _held_leases(self, ref: OrderRef, order: ObservedOrder, namespace: str | None) -> list[Object]:
+        """Returns the order's claims. Those of an order with the same name on another cluster are left out."""
+        own_names = await self._own_names(ref, order)
+        leases = await self._list(LEASE, namespace, ref)
+        return [lease for lease in leases if (holder := holder_of(lease)) and holder.cluster in own_names]
+
+    async def _own_names(self, ref: OrderRef, order: ObservedOrder) -> frozenset[str]:
+        return frozenset(await self._cluster_names.names(ref, order.uid))
+
+    async def _list(self, resource: Kind, namespace: str | None, ref: OrderRef) -> list[Object]:
+        labels = {key: value for key, value in ownership_labels(ref).items() if not key.endswith("-cluster")}
+        try:
+            listed = await self._clusters.management.list(
+                resource, namespace, labels=labels, metadata_only=resource is SECRET
+            )
+        except NotServed:
+            return []
+        return list(listed["items"])
+
+
+def _may_have_moved(ref: OrderRef, order: ObservedOrder) -> bool:
+    """True if the order's `controlPlaneRef` may have been edited since it was provisioned.
+
+    A tenant can forge these signs. That only orphans the order's own children, like removing its finalizer.
+    """
+    # A deletion raises the generation too.
+    is_edited = order.generation > (2 if order.deleted else 1)
+    return bool(ref.cluster) and order.finalized and is_edited and (bool(order.deleted) or not order.was_ready)
