@@ -47,11 +47,12 @@ def _decide(
     resource = _managed_project(order, spec, children)
     if edited := edits.check_not_edited(order, resource, observed):
         return blocked_project_decision(plane, edited)
+    spec_project = AllowedProject(name=name, domain_name=spec.effective_domain(plane.admin_domain))
     if projects.is_reserved(plane, name):
         would_be_deleted = live is not None and projects.deletes_keystone_project(live) and not spec.keeps_project
-        return Decision(verdict=_reserved_verdict(plane, name, would_be_deleted=would_be_deleted))
+        verdict = _reserved_verdict(plane, name, would_be_deleted=would_be_deleted)
+        return existing.with_values_to_restore(verdict, order, spec_project, plane, live)
     if spec.existing:
-        spec_project = AllowedProject(name=name, domain_name=spec.effective_domain(plane.admin_domain))
         return existing.decide(order, spec_project, children, observed)
     if live is not None and projects.is_import(live):
         return Decision(verdict=_imported_verdict(live))

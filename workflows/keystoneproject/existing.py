@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlane
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.plane_spec import AllowedProject
 from workflows.children.manifests import ChildManifests
@@ -33,9 +34,11 @@ def decide(order: OrderRef, spec_project: AllowedProject, children: ChildManifes
     live = manifests.live_project(children, observed)
     allowed_project = _find_allowed_project(order, spec_project, children, live)
     if refusal := _check_child(allowed_project, live):
-        return Decision(verdict=not_ready(reasons.PROJECT_READY, reasons.ERROR, refusal, REFRESH_SECONDS))
+        verdict = not_ready(reasons.PROJECT_READY, reasons.ERROR, refusal, REFRESH_SECONDS)
+        return with_values_to_restore(verdict, order, spec_project, children.plane, live)
     if allowed_project is None:
-        return Decision(verdict=_not_allowed_verdict(order, spec_project, children))
+        verdict = _not_allowed_verdict(order, spec_project, children)
+        return with_values_to_restore(verdict, order, spec_project, children.plane, live)
 
     resource = probing.ManagedResource(
         child=manifests.imported_project(children, allowed_project.id),
@@ -57,6 +60,28 @@ def decide(order: OrderRef, spec_project: AllowedProject, children: ChildManifes
         return blocked_project_decision(children.plane, waiting)
     decision = _report_imported_project(live, domain_resource, allowed_project, observed)
     return replace(decision, writes=(*decision.writes, *updates.with_probe_deletion(resource, observed, state).writes))
+
+
+def with_values_to_restore(
+    rejection: Verdict, order: OrderRef, spec_project: AllowedProject, plane: ControlPlane, live: Child | None
+) -> Decision:
+    """Begins the message with the name and domain of the project that the child imports, if the spec has others.
+
+    They come from the ControlPlane's entry for that id, so the message reveals nothing that the namespace may not use.
+    """
+    imported_id = projects.imported_id(live) if live is not None else ""
+    entry = next((each for each in projects.allowed_existing_projects(plane, order) if each.id == imported_id), None)
+    if entry is None:
+        return Decision(verdict=rejection)
+    to_restore = []
+    if not _is_same_name(entry.name, spec_project.name):
+        to_restore.append(f"spec.projectName to {entry.name!r}")
+    if not _is_same_name(entry.domain_name, spec_project.domain_name):
+        to_restore.append(f"spec.domainName to {entry.domain_name!r}")
+    if not to_restore:
+        return Decision(verdict=rejection)
+    advice = f"This order uses the {entry}. Restore {' and '.join(to_restore)} if the order was edited."
+    return Decision(verdict=rejection.model_copy(update={"message": f"{advice} {rejection.message}"}))
 
 
 def _find_allowed_project(

@@ -17,7 +17,7 @@ class OwnershipMarks:
     """The labels and name prefix that identify an order's children.
 
     unprefixed_children      kind and name of the children without the prefix
-    owner_uid                the order's uid; a controller reference to it counts like the labels
+    owner_uid                the order's uid; on the management cluster, a controller reference to it counts too
     delivered_secret_labels  the labels of the Secret that is delivered beside the order, if they differ
     """
 
@@ -27,11 +27,19 @@ class OwnershipMarks:
     owner_uid: str = ""
     delivered_secret_labels: dict[str, str] = field(default_factory=dict)
 
+    @property
+    def is_on_target(self) -> bool:
+        """True if the order is on a target cluster, whose administrator can write its status and its uid."""
+        return any(value for key, value in self.labels.items() if key.endswith("-cluster"))
+
     def owns(self, meta: Meta) -> bool:
         """True if the object is the order's child: it has all the order's labels, or the order as its controller."""
         if self.delivered_secret_labels and (SECRET, meta.name) in self.unprefixed_children:
             return self.owns_delivered_secret(meta)
-        return _has_labels(meta, self.labels) or self.controls(meta) or self._is_orphaned(meta)
+        if _has_labels(meta, self.labels):
+            return True
+        # An owner reference cannot point to another cluster, so a matching uid from there has been copied.
+        return not self.is_on_target and (self.controls(meta) or self._is_orphaned(meta))
 
     def owns_delivered_secret(self, meta: Meta) -> bool:
         """True if the object with the delivered Secret's name belongs to the order.

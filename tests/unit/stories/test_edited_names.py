@@ -1,4 +1,4 @@
-"""The administrator of a target cluster edits the name of a project, user or catalog entry, and forges its status."""
+"""A target cluster's administrator forges the name, the status or the UID of a project, user or catalog entry."""
 
 from copy import deepcopy
 from typing import NamedTuple
@@ -10,9 +10,10 @@ from tests.support.stories.entries import endpoints
 from tests.support.stories.known import in_memory
 from tests.support.stories.projects import Projects
 from tests.support.stories.story import ready
-from tests.support.stories.targets import forged_deletion, on_target, passes, write
+from tests.support.stories.targets import forged_deletion, on_target, passes, set_uid, write
 from tests.support.stories.tenants import reported
 from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, SECRET, Kind
+from workflows.keystone.provision.adoption import KEYSTONE_ID
 from workflows.keystone.provision.edits import ORDERED_NAME
 from workflows.registry import REGISTRY
 
@@ -240,3 +241,115 @@ async def test_deleting_an_order_without_children_touches_nothing(story, case, a
     await forged_deletion(story, ref, status, **case.spec)
     assert await story.world.target.get(REGISTRY.resources[ref.kind], ref.namespace, ref.name) is None
     assert story.admin.version == version
+
+
+@pytest.mark.parametrize(
+    ("field", "value", "reason"),
+    [
+        ("projectName", "second", "ProjectError"),
+        ("projectName", "theirs", "ProjectNotAllowed"),
+        ("projectName", "admin", "ProjectCollision"),
+        ("domainName", "corp", "ProjectNotAllowed"),
+    ],
+)
+@story_test
+async def test_edited_order_for_an_existing_project_keeps_its_import(story, field, value, reason):
+    ids = {name: story.keystone.add("Project", name) for name in ("own", "second", "theirs")}
+    allowed = [{"name": name, "domainName": "Default", "id": ids[name]} for name in ("own", "second")]
+    ref = await reference(story, PROJECT, allowedProjects=allowed)
+    spec = {"projectName": "own", "domainName": "Default"}
+    await story.order(ref, existing=True, **spec)
+    await until_served(story, ref)
+    await passes(story, ref, 2)
+    version = story.admin.version
+    await write(story, ref, {"spec": {field: value}})
+    await passes(story, ref, 3)
+    found, message = await reported(story, ref)
+    assert (found, f"Restore spec.{field} to {spec[field]!r}" in message) == (reason, True), message
+    assert story.admin.version == version
+
+    await write(story, ref, {"spec": spec})
+    await until_served(story, ref)
+
+
+# -- a forged status ---------------------------------------------------------------------------------------------------
+
+
+async def with_forged_id(story, case):
+    """Returns an order whose child has no recorded id, like one from CobaltCore, and whose status has another id."""
+    ref = await provisioned(story, case)
+    name = (await child_of(story, case))["metadata"]["name"]
+    await story.admin.patch(case.child, story.plane, name, {"metadata": {"annotations": {KEYSTONE_ID: None}}})
+    await write(story, ref, {"status": {"userID": "f" * 32, "serviceID": "f" * 32}}, "status")
+    await passes(story, ref, 4)
+    assert (await reported(story, ref))[0].endswith("Collision")
+    return ref
+
+
+@pytest.mark.parametrize("case", [USER, ENTRY], ids=lambda case: case.kind)
+@story_test
+async def test_forged_id_lets_no_user_or_service_outlive_its_order(story, case):
+    await torn_down(story, await with_forged_id(story, case))
+    assert not story.made_for_orders()
+
+
+@story_test
+async def test_order_with_another_id_in_its_status_resumes_once_the_id_is_recorded(story):
+    ref = await with_forged_id(story, USER)
+    child = await child_of(story, USER)
+    assert f"{child['metadata']['name']} {KEYSTONE_ID}=ID`" in (await reported(story, ref))[1]
+    record = {"metadata": {"annotations": {KEYSTONE_ID: child["status"]["id"]}}}
+    await story.admin.patch(KORC_USER, story.plane, child["metadata"]["name"], record)
+    await until_served(story, ref)
+
+
+@story_test
+async def test_forged_id_does_not_pass_off_a_foreign_service_as_the_orders_own(story):
+    ref = await with_interim_name(story, ENTRY)
+    theirs = story.keystone.add("Service", "own", type="own")
+    for _ in range(8):
+        await write(story, ref, {"status": {"serviceID": theirs}}, "status")
+        await passes(story, ref, 1)
+    assert story.keystone.list("Service", {"name": "own"}) == [theirs]
+
+
+# -- a copied UID ------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("cluster", ["", "edge-1"])
+@story_test
+async def test_copied_uid_adopts_no_retained_project_when_the_probe_misses_it(story, cluster):
+    """K-ORC reports a failed search as an empty result."""
+    mine = await reference(story, PROJECT)
+    victim = mine if cluster else story.ref("victim")
+    await story.order(victim, projectName="atlas", deletionPolicy="Retain")
+    await until_served(story, victim)
+    live = await story.world.live(victim)
+    await torn_down(story, victim)
+
+    await story.order(mine, projectName="atlas")
+    set_uid(story.world.target, mine, live["metadata"]["uid"])
+    row = story.keystone.rows.pop(live["status"]["projectID"])
+    while await child_of(story, PROJECT) is None:
+        await passes(story, mine, 1)
+    story.keystone.rows[live["status"]["projectID"]] = row
+    await passes(story, mine, 8)
+    assert (await reported(story, mine))[0] == "ProjectCollision"
+
+
+@story_test
+async def test_copied_uid_adopts_no_user_that_is_being_created(story):
+    mine = await reference(story, USER)
+    victim = story.ref("victim").model_copy(update={"kind": USER.kind})
+    await story.order(victim)
+    while not story.keystone.names("User"):
+        await story.world.reconcile(victim)
+        await story.others_act()
+    await story.order(mine, userName="own")
+    set_uid(story.world.target, mine, (await story.world.live(victim))["metadata"]["uid"])
+    await until_served(story, mine)
+    await until_served(story, victim)
+    assert sorted(story.keystone.names("User")) == ["own", "victim"]
+    users = [(await story.world.live(ref))["status"]["userID"] for ref in (mine, victim)]
+    assert [story.keystone.rows[id_].fields["name"] for id_ in users] == ["own", "victim"]
+    assert "victim" in story.keystone.rows[users[1]].maker

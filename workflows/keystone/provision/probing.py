@@ -178,7 +178,7 @@ def check_name(
 
     if korc.read_probe(probe) is korc.ImportResult.ABSENT:
         return None
-    own_id = adoption.known_id(child, observed.ids)
+    own_id = adoption.known_id(child, adoption.trusted_ids(resource.marks, observed))
     if own_id and probe.status.id == own_id:
         return None
     return collision_state(resource, probe, observed)

@@ -43,7 +43,8 @@ def decide_managed_resource(order: OrderRef, resource: ManagedResource, observed
     if refused := edits.check_not_edited(order, resource, observed) or _check_name_is_usable(resource, child):
         return refused
 
-    desired = adoption.next_manifest(resource.child, child, observed.uid, adopt=resource.adopt)
+    marker = adoption.unique_marker(resource.marks, observed.uid, child or observed.get(resource.probe))
+    desired = adoption.next_manifest(resource.child, child, marker, adopt=resource.adopt)
     desired = edits.with_ordered_name(desired, resource, child)
     if child is None:
         return creation.decide_new(order, resource, desired, observed)
@@ -133,6 +134,14 @@ def _check_adopted_foreign(resource: ManagedResource, child: Child, observed: Ob
     if resource.adopt or not adoption.has_adopted_foreign(child, observed.ids):
         return None
     own_id = adoption.known_id(child, observed.ids)
+    if not adoption.must_be_detached(child, resource.marks, observed):
+        message = (
+            f"{mention(resource.child)} manages {resource.wording.title} with ID {child.status.id}, but the order's"
+            f" status has ID {own_id}, so the order is frozen. Do not delete the order before the platform team has"
+            " checked which of the two it created, and has recorded that ID with"
+            f" `{ids.command_to_record(child, 'ID')}`."
+        )
+        return ChildState(phase=Phase.COLLISION, message=message)
     message = (
         f"The order's {resource.wording.title} ({own_id}) no longer exists in Keystone. A different resource now has"
         f" that name in {resource.wording.scope}: {child.status.id}. {resource.wording.remedy}"

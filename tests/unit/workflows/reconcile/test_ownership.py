@@ -11,6 +11,7 @@ from tests.support.things import order
 from workflows.api.kinds import EXTERNAL_SECRET, KORC_PROJECT, SECRET
 from workflows.api.meta import Meta
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
+from workflows.delivery.secret import marks_with_delivered_secret
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.ownership import OwnershipMarks, build_owner_references, describe_foreign_child, includes
 
@@ -41,6 +42,14 @@ def test_an_object_is_ours_by_its_controller_reference() -> None:
     assert not MARKS.owns(meta({}, owner="uid-1", controller=False))
     nobodys = replace(MARKS, owner_uid="")
     assert not nobodys.owns(meta({}, owner="uid-1"))
+
+
+def test_order_on_a_target_cluster_owns_nothing_but_its_secret_by_a_reference() -> None:
+    far = marks_with_delivered_secret("user", order(cluster="edge-1"), "uid-1")
+    assert far.owns(meta(far.labels))
+    assert far.owns(meta({}, "reporting-credentials", owner="uid-1"))
+    assert not far.owns(meta({}, owner="uid-1"))
+    assert not far.owns(Meta(name=f"{far.prefix}user", owner_references=({"kind": "Namespace", "uid": "n"},)))
 
 
 def test_same_named_order_elsewhere_does_not_own_our_objects() -> None:
