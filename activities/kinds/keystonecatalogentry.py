@@ -8,7 +8,7 @@ from os_service_types import ServiceTypes
 
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.api.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
+from workflows.api.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE, LEASE
 from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
 from workflows.keystone.lookup import proof_kind
 from workflows.keystone.services.catalog import CatalogManifests
@@ -41,5 +41,7 @@ async def provision_catalog_entry(ctx: StepContext) -> Decision:
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, (KORC_SERVICE, KORC_ENDPOINT, KORC_REGION, proof_kind(ctx.plane)))
         await projection.get_missing(entry.service)
+        if (order.has_reserved_name or order.has_reserved_type) and projection.observed.get(entry.service):
+            await projection.list(ctx.plane.namespace, (LEASE,))
         await projection.get_missing(*entry.read_by_name(projection.observed))
         return await projection.drive(partial(decide, order))

@@ -8,7 +8,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import PLANE_TYPES, ControlPlane
+from workflows.api.kinds import LEASE
 from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
 from workflows.children.controller import Keeps
 from workflows.children.manifests import ChildManifests, default_ownership_marks
@@ -25,7 +26,7 @@ from workflows.keystonecatalogentry import reasons, service_type
 from workflows.keystonecatalogentry.service_type import ServiceType
 from workflows.reconcile import gates, unmanaged_children
 from workflows.reconcile.decision import Decision, Write, WriteOperation, write
-from workflows.reconcile.naming import claim_name
+from workflows.reconcile.naming import CLAIMS, claim_name
 from workflows.reconcile.observed import Observed, reference_to
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import ObservedOrder
@@ -50,6 +51,15 @@ class EntryOrder:
     ref: OrderRef
     entry: CatalogManifests
     exclusive_type: ServiceType | None
+
+    @property
+    def has_reserved_name(self) -> bool:
+        """True for the name that would make `openstack service show keystone` fail for every user."""
+        return self.entry.name.casefold() == "keystone"
+
+    @property
+    def has_reserved_type(self) -> bool:
+        return self.exclusive_type is not None and self.exclusive_type.names[0] in PLANE_TYPES
 
 
 marks = partial(default_ownership_marks, "catalogentry")
@@ -133,21 +143,36 @@ def _is_supported_child(children: ChildManifests, child: Child) -> bool:
 
 def _decide_service(order: EntryOrder, observed: Observed) -> ChildState:
     """Returns the state of the Service, which is created only once its type and its name are free."""
-    # Check only what the Service does not have yet. It keeps a name or type that is reserved or taken later.
     live = observed.get(order.entry.service)
-    has_name = live is not None and not adoption.declares_temporary_name(live)
-    # A second service of this name would make `openstack service show keystone` fail for every user.
-    if not has_name and order.entry.name.casefold() == "keystone":
-        message = (
-            f"ControlPlane {order.entry.children.plane.key} reserves the service name {order.entry.name!r} for its"
-            " identity service; delete this order and create one with another serviceName."
-        )
-        return ChildState(phase=Phase.COLLISION, message=message)
+    if reserved := _check_not_reserved(order, live, observed):
+        return reserved
     if live is None and order.exclusive_type is not None:
         type_state = service_type.claim_service_type(order.ref, order.exclusive_type, observed)
         if not type_state.ready:
             return type_state
     return provisioning.decide_managed_resource(order.ref, _managed_service(order.entry), observed)
+
+
+def _check_not_reserved(order: EntryOrder, service: Child | None, observed: Observed) -> ChildState | None:
+    """Rejects a reserved name or type, unless the Service was created with it before it was reserved."""
+    entry = order.entry
+    # An earlier release let a Service follow an edit. The order then holds a claim, but not for this type and name.
+    held = {lease.metadata.name for lease in observed.of_kind(LEASE) if lease.metadata.labels.get(CLAIMS) == "service"}
+    has_followed_edit = bool(held) and held.isdisjoint((entry.claim, entry.legacy_claim))
+    may_keep_type = service is not None and (service.deleting or not has_followed_edit)
+    may_keep_name = may_keep_type and service is not None and not adoption.declares_temporary_name(service)
+
+    reserves = f"ControlPlane {entry.children.plane.key} reserves"
+    if order.has_reserved_name and not may_keep_name:
+        message = (
+            f"{reserves} the service name {entry.name!r} for its identity service; delete this order and create one"
+            " with another serviceName."
+        )
+    elif order.has_reserved_type and not may_keep_type:
+        message = f"{reserves} the service type {entry.type!r} for itself. {service_type.REMEDY}"
+    else:
+        return None
+    return ChildState(phase=Phase.COLLISION, message=message)
 
 
 def _managed_service(entry: CatalogManifests) -> ManagedResource:

@@ -10,7 +10,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from workflows.api.child import Child
-from workflows.api.controlplane import PLANE_TYPES
 from workflows.api.kinds import KORC_SERVICE
 from workflows.children.manifests import ChildManifests
 from workflows.children.state import ChildState, Phase
@@ -28,7 +27,7 @@ STEM = "type"
 
 _OWN = "c5c3.io/own-service"
 """Annotation of a probe: the id of the order's service when the probe began."""
-_REMEDY = "Order a different service type, or ask the platform team to allow sharing this one."
+REMEDY = "Order a different service type, or ask the platform team to allow sharing this one."
 
 
 @dataclass(frozen=True)
@@ -61,9 +60,6 @@ class ServiceType:
 def claim_service_type(order: OrderRef, type_: ServiceType, observed: Observed) -> ChildState:
     """Looks the type up and claims it, before the Service is created. The state is READY once both are done."""
     plane = type_.children.plane
-    if type_.names[0] in PLANE_TYPES:
-        message = f"ControlPlane {plane.key} reserves the service type {type_.type!r} for itself. {_REMEDY}"
-        return ChildState(phase=Phase.COLLISION, message=message)
     unused = check_type_unused(type_, "", observed)
     if not unused.ready:
         return unused
@@ -73,7 +69,7 @@ def claim_service_type(order: OrderRef, type_: ServiceType, observed: Observed) 
         return ChildState(phase=Phase.WAITING, message="Reserving the service type for this order.", writes=(claim,))
     if holder != order.workflow_id:
         lease = f"Lease {plane.namespace}/{type_.claim}"
-        message = f"Another order has claimed the service type {type_.type!r} or an alias ({lease}). {_REMEDY}"
+        message = f"Another order has claimed the service type {type_.type!r} or an alias ({lease}). {REMEDY}"
         return ChildState(phase=Phase.COLLISION, message=message)
     return unused
 
@@ -113,4 +109,4 @@ def _describe_taken(type_: ServiceType, probe: Child) -> str:
     has_real_name = bool(service) and not service.startswith(adoption.INTERIM)
     which = f"the service {service!r}" if has_real_name else "another service"
     alias = "" if name == type_.type else f", which clients treat as {type_.type!r}"
-    return f"The catalog already has {which} of type {name!r}{alias}. {_REMEDY}"
+    return f"The catalog already has {which} of type {name!r}{alias}. {REMEDY}"

@@ -209,6 +209,25 @@ async def test_claim_of_an_earlier_release_permits_no_other_spelling(story):
     assert "Restore spec.serviceName to 'OWN'." in (await reported(story, ref))[1]
 
 
+@pytest.mark.parametrize("has_claims", [True, False], ids=["edited in an earlier release", "from CobaltCore"])
+@edits(EDITS[4:])
+@story_test
+async def test_service_keeps_a_reserved_value_only_if_it_was_created_with_it(story, case, field, value, has_claims):
+    ref = await provisioned(story, case)
+    name = (await child_of(story, case))["metadata"]["name"]
+    change = {field.removeprefix("service").lower(): value}
+    await story.admin.patch(KORC_SERVICE, story.plane, name, {"spec": {"resource": change}})
+    await write(story, ref, {"spec": {field: value}})
+    if not has_claims:
+        story.admin.objects = {key: live for key, live in story.admin.objects.items() if key[0] != "leases"}
+    await passes(story, ref, 4)
+    assert (await reported(story, ref))[0] == ("ServiceCollision" if has_claims else "AllReady")
+    if has_claims:
+        await write(story, ref, {"spec": {field: "own"}})
+        await until_served(story, ref)
+        assert story.keystone.list("Service", {"name": "own", "type": "own"})
+
+
 @pytest.mark.parametrize("plane", ["cp", "missing"])
 @story_test
 async def test_deleting_an_edited_project_retains_it(story, plane):
