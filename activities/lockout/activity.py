@@ -111,7 +111,7 @@ class LockoutEnforcer:
                 UNREADY: " ".join(sorted(decide.preexisting_faults(lockout, tenant))),
             }
             await self._annotate(lockout, {**recorded, REPORT: report.text})
-        accesses = await self._passes.run(await self._with_other_names(lockout, tenant), planes)
+        accesses = await self._passes.run(await self._with_other_names(lockout), planes)
         if lockout.undo:
             return decide.report_after_enabling(lockout, report, accesses, tenant, datetime.now(UTC))
         projects = decide.disabled_projects(lockout, accesses)
@@ -119,15 +119,11 @@ class LockoutEnforcer:
             await self._annotate(lockout, {PROJECTS: " ".join(sorted(projects))})
         return decide.report_after_revoking(report, accesses, tenant, datetime.now(UTC))
 
-    async def _with_other_names(self, lockout: Lockout, tenant: Tenant) -> Lockout:
+    async def _with_other_names(self, lockout: Lockout) -> Lockout:
         """Adds the target cluster's other names, because children keep the name that it had at their creation."""
         if not lockout.cluster:
             return lockout
-        names = await self._registered.linked(lockout.plane_namespace, lockout.namespace, lockout.cluster)
-        if tenant.orders:
-            # All of these orders are on one cluster, so any of them is enough to find that cluster's other names.
-            order = tenant.orders[0]
-            names.update(await self._registered.names(order.ref, order.meta.uid))
+        names = await self._registered.of_namespace(lockout.plane_namespace, lockout.namespace, lockout.cluster)
         return lockout.model_copy(update={"other_names": frozenset(names - {lockout.cluster})})
 
     async def _read_planes(self, lockout: Lockout) -> list[ControlPlane]:

@@ -1,130 +1,220 @@
-"""Chooses the name under which an order is reconciled if its target cluster has, or had, several names.
+"""Decides which names belong to one target cluster.
 
-A cluster has one name per registration Secret. An order that two registrations reach has the same uid under both, and
-is served under the older one. Children carry the name that the cluster had at their creation. If that registration is
-gone, the order's claim still has the name. Each identity has one claim, so the claim on the identity in the order's
-status belongs to the order, even if it names another cluster.
+A cluster has one name per registration Secret. Its administrator controls every object on it, including each UID, and
+writes its kubeconfig. So two names are one cluster only on evidence that neither cluster can forge:
+
+- The platform team lists one name under `previousNames` in the registration of the other.
+- Both registrations have the same server, `tls-server-name` and CA, and that server accepts both credentials. Address
+  and CA alone are public.
+
+An order that several of these registrations reach is reconciled under the oldest.
 """
 
 from __future__ import annotations
 
 import asyncio
-import logging
 import time
-from enum import Enum
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
-from activities.clients.kube.clusters import BadKubeconfig, Clusters, Registration, UnregisteredCluster, namespaces_of
-from workflows.api.controlplane import ControlPlane
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, Registration, Target, UnregisteredCluster
 from workflows.api.kinds import LEASE
 from workflows.declaration.kind import DeclaredKinds
 from workflows.declaration.owners import namespace_label
 from workflows.reconcile.naming import order_from_labels
 from workflows.reconcile.order import OrderRef, holder_of
-from workflows.reconcile.payloads import ObservedOrder
 
-_log = logging.getLogger(__name__)
-
-_DIFFERENT_SECONDS = 600.0
-"""How long to cache that two registrations are different clusters.
-
-The result can be wrong if an order was deleted between the two reads, so it expires.
-"""
+_ANSWER_SECONDS = 2.0
 _SILENT_SECONDS = 60.0
 """How long a registration is skipped after its cluster failed to respond."""
-_ANSWER_SECONDS = 2.0
+_ACCEPTED_SECONDS = 60.0
 _LISTED_SECONDS = 30.0
+_NO_ANSWER = (ClusterError, BadKubeconfig, UnregisteredCluster, TimeoutError)
 
 
-class RegistrationMatch(Enum):
-    """Whether another registration leads to the same order."""
+class ClusterUnreachable(Exception):
+    """Raised if a decision needs a response from another registered cluster. The message explains the fix."""
 
-    SAME = "both cluster registrations find the order with the same UID, so they are the same cluster"
-    DIFFERENT = "the other registered cluster does not have this order, so it is treated as a different cluster"
-    OUTSIDE = "the other cluster registration does not include the order's namespace"
-    UNKNOWN = "the other registered cluster did not respond"
+    def __init__(self, name: str, ref: OrderRef) -> None:
+        super().__init__(
+            f"This order's resources may have been created under the cluster name {name}, and that cluster is"
+            f" unreachable, so the operator makes no changes. If {ref.cluster} is the same cluster, the platform team"
+            f" must list {name} under previousNames in the Secret that registers {ref.cluster}, and delete the Secret"
+            f" that registers {name}. Otherwise, the operator continues when that cluster responds."
+        )
 
 
-class ClaimOwnerUnreachable(Exception):
-    """Raised if the children may belong to an order on an unreachable cluster. The message explains the fix."""
+@dataclass(frozen=True)
+class OrderNames:
+    """All cluster names, from the point of view of one order.
+
+    reaching   the registered names of its cluster that reach the order, oldest first
+    own        those, and the other names of its cluster. The order inherits what was created under any of them
+    silent     registered names that `previousNames` links to its cluster, but that do not respond
+    strangers  the other registered names that cover the order's namespace
+    """
+
+    reaching: tuple[str, ...]
+    own: frozenset[str]
+    silent: frozenset[str] = frozenset()
+    strangers: frozenset[str] = frozenset()
+
+
+class _Acceptance(NamedTuple):
+    is_accepted: bool
+    until: float
 
 
 class ClusterNames:
-    """Finds the names under which an order's target cluster is, or was, registered."""
+    """Finds the names under which a target cluster is, or was, registered."""
 
     def __init__(self, clusters: Clusters, registry: DeclaredKinds) -> None:
         self._registry = registry
         self._clusters = clusters
-        self._listed: list[Registration] = []
+        self._listed: dict[Registration, Target] = {}
         self._listed_at = float("-inf")
-        self._different_until: dict[frozenset[Registration], float] = {}
-        self._silent_until: dict[Registration, float] = {}
+        self._accepted: dict[tuple[Target, str], _Acceptance] = {}
+        self._silent_until: dict[Target, float] = {}
 
     async def names(self, ref: OrderRef, uid: str) -> tuple[str, ...]:
         """Returns the names of all registrations that reach the order, oldest first.
 
         It is reconciled under the first name.
         """
-        if not ref.cluster:
-            return ("",)
-        registrations = await self._registrations()
-        own = _find_registration(registrations, ref.cluster)
-        if own is None:
-            return (ref.cluster,)
-        matches = await asyncio.gather(*(self._match(own, other, ref, uid) for other in registrations))
-        return tuple(
-            other.name for other, match in zip(registrations, matches, strict=True) if match is RegistrationMatch.SAME
+        return (await self.of_order(ref, uid)).reaching if ref.cluster else ("",)
+
+    async def of_order(self, ref: OrderRef, uid: str) -> OrderNames:
+        """Classifies the cluster names for an order on a target cluster."""
+        targets = await self._targets_for(ref.cluster)
+        group = await self._same_cluster(targets, ref.cluster, ref.namespace)
+        if not group:
+            return OrderNames((ref.cluster,), frozenset({ref.cluster}))
+        own = next(target for target in group if target.name == ref.cluster)
+        confirmed = []
+        silent = set()
+        for target in group:
+            if target == own or not target.covers(ref.namespace):
+                confirmed.append(target)
+                continue
+            try:
+                if await self._reaches(own, target, ref, uid):
+                    confirmed.append(target)
+            except ClusterUnreachable:
+                silent.add(target.name)
+
+        reaching = tuple(each.name for each in confirmed if each == own or each.covers(ref.namespace))
+        strangers = [target for target in targets if target not in confirmed and target.covers(ref.namespace)]
+        previous = {name for target in confirmed for name in target.previous_names}
+        previous -= {target.name for target in targets}
+        # If two different clusters list a name, neither inherits from it.
+        previous -= {name for target in strangers if target.name not in silent for name in target.previous_names}
+        return OrderNames(
+            reaching=reaching,
+            own=frozenset(previous | {target.name for target in confirmed}),
+            silent=frozenset(silent),
+            strangers=frozenset(target.name for target in strangers) - silent,
         )
 
-    async def locate_children(
-        self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None, *, transfer_claim: bool
-    ) -> OrderRef:
-        """Returns the order's reference, with `made_on` set to the cluster name that its children carry.
+    async def of_namespace(self, plane_namespace: str, namespace: str, cluster: str) -> set[str]:
+        """Returns all names of a target cluster, as a lockout of this namespace needs them.
 
-        Raises `ClaimOwnerUnreachable` if the children may belong to another order.
-
-        transfer_claim  also write the cluster's current name into the order's claim
+        `cluster` may be a previous name. This works while the cluster is unreachable, except for two registrations
+        that only their common server links.
         """
-        current = ref.under(ref.cluster)
-        lease = await self._read_claim(ref, order, plane)
-        if lease is None:
-            return current
-        holder = holder_of(lease)
-        if holder is None or holder.kind != ref.kind or holder.key != ref.key:
-            # The claim belongs to another order. The steps will report that as a name collision.
-            return current
+        targets = await self._targets_for(cluster)
+        names = await self._linked_by_claims(plane_namespace, namespace, cluster)
+        successors = [target.name for target in targets if cluster in target.previous_names]
+        for name in (cluster, *successors):
+            for target in await self._same_cluster(targets, name, namespace):
+                names |= {target.name, *target.previous_names}
+        return names
 
-        if holder.cluster != ref.cluster:
-            # The management cluster cannot be renamed, so a claim holder on that cluster is always a different order.
-            if not holder.cluster or not await self._inherits_claim(holder, ref, order.uid):
-                return current
-            if transfer_claim:
-                await self._transfer_claim(lease, order.plane_namespace, ref)
-                _log.info(
-                    "took over ownership of the order's resource from %s, which used another cluster name",
-                    holder.workflow_id,
-                    extra={"order": ref.workflow_id},
-                )
+    async def is_same_object(self, ref: OrderRef, other: str) -> bool:
+        """True if the registration `other` returns this very order. Raises `ClusterUnreachable`.
 
-        # The claim's labels keep the cluster name under which the claim and the children were created.
-        labelled_ref = order_from_labels(ref.kind, lease["metadata"].get("labels") or {})
-        return ref.under((labelled_ref or holder).cluster)
+        This is no evidence, so it may only make an order wait. It compares the whole object instead of the UID,
+        because another cluster cannot see the order's resourceVersion and timestamps.
+        """
+        target = next((each for each in await self.refresh() if each.name == other), None)
+        if target is None:
+            return False
+        cluster = await self._clusters.get(ref.cluster)
+        for _ in range(3):
+            ours = await cluster.get(self._registry[ref.kind].resource, ref.namespace, ref.name)
+            theirs = await self._read_order(target, ref)
+            if ours is None or theirs is None or ours["metadata"]["uid"] != theirs["metadata"]["uid"]:
+                return False
+            if ours == theirs:
+                return True
+            # The order may have changed between the two reads.
+        return False
 
-    async def _read_claim(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> Object | None:
-        """Reads the claim of an order on a target cluster. Returns None for any other order, and without a claim."""
-        if not ref.cluster:
-            return None
-        name = self._registry[ref.kind].identity.claim(ref, order, plane)
-        return await self._clusters.management.get(LEASE, order.plane_namespace, name) if name else None
+    async def _same_cluster(self, targets: Sequence[Target], name: str, namespace: str) -> list[Target]:
+        """Returns the registration with this name, and those that evidence links to it, oldest first."""
+        own = next((target for target in targets if target.name == name), None)
+        if own is None:
+            return []
+        # Evidence is not transitive, or a tenant with two registrations could use one as a bridge to another cluster.
+        return [
+            other
+            for other in targets
+            if other == own or own.is_declared_same(other) or await self._share_server(own, other, namespace)
+        ]
 
-    async def _transfer_claim(self, lease: Object, namespace: str, ref: OrderRef) -> None:
-        meta = {key: lease["metadata"][key] for key in ("uid", "resourceVersion")}
-        body = {"metadata": meta, "spec": {"holderIdentity": ref.workflow_id}}
-        await self._clusters.management.patch(LEASE, namespace, lease["metadata"]["name"], body)
+    async def _reaches(self, own: Target, other: Target, ref: OrderRef, uid: str) -> bool:
+        """True if another registration of the cluster has the order too. Raises `ClusterUnreachable`."""
+        if await self._share_server(own, other, ref.namespace):
+            return True
+        # A name under `previousNames` that is still registered may be a mistake, or belong to another cluster by now.
+        order = await self._read_order(other, ref)
+        return order is not None and order["metadata"]["uid"] == uid
 
-    async def linked(self, plane_namespace: str, namespace: str, cluster: str) -> set[str]:
-        """Returns this name of a target cluster, and its earlier and later names in a namespace's claims."""
+    async def _share_server(self, one: Target, other: Target, namespace: str) -> bool:
+        """True if both registrations name one server, and it accepts the credentials of both."""
+        if not one.has_same_server(other):
+            return False
+        return await self._is_accepted(one, namespace) and await self._is_accepted(other, namespace)
+
+    async def _is_accepted(self, target: Target, namespace: str) -> bool:
+        """True if the registration's server accepts its credentials, and lets them read the namespace's orders."""
+        known = self._accepted.get((target, namespace), _Acceptance(False, float("-inf")))
+        if time.monotonic() < known.until:
+            return known.is_accepted
+        try:
+            async with asyncio.timeout(_ANSWER_SECONDS):
+                cluster = await self._clusters.get(target.name)
+                # The client may have been made from an earlier version of the Secret, so compare its own server.
+                is_accepted = await cluster.authenticated_server() == target.server
+                if is_accepted and target.covers(namespace):
+                    kind = next(kind for kind in self._registry if kind.on_targets)
+                    await cluster.list(kind.resource, namespace, metadata_only=True)
+        except _NO_ANSWER as error:
+            is_rejected = isinstance(error, ClusterError) and error.status in (401, 403)
+            # An outage keeps the last result, so that it moves no order to another name.
+            is_accepted = known.is_accepted and not is_rejected
+        self._accepted[target, namespace] = _Acceptance(is_accepted, time.monotonic() + _ACCEPTED_SECONDS)
+        return is_accepted
+
+    async def _read_order(self, target: Target, ref: OrderRef) -> Object | None:
+        """Reads the order through another registration. Raises `ClusterUnreachable`."""
+        if time.monotonic() < self._silent_until.get(target, float("-inf")):
+            raise ClusterUnreachable(target.name, ref)
+        try:
+            async with asyncio.timeout(_ANSWER_SECONDS):
+                cluster = await self._clusters.get(target.name)
+                order = await cluster.get(self._registry[ref.kind].resource, ref.namespace, ref.name)
+        except _NO_ANSWER:
+            self._silent_until[target] = time.monotonic() + _SILENT_SECONDS
+            raise ClusterUnreachable(target.name, ref) from None
+        # A malformed response of another tenant's server must not fail this order.
+        meta = (order or {}).get("metadata")
+        return order if isinstance(meta, dict) and "uid" in meta else None
+
+    async def _linked_by_claims(self, plane_namespace: str, namespace: str, cluster: str) -> set[str]:
+        """Returns this name, and the names to or from which a claim of the namespace has been transferred."""
         names = {cluster}
         for kind in self._registry:
             if not kind.on_targets:
@@ -137,63 +227,28 @@ class ClusterNames:
                     names |= {holder.cluster, labelled_ref.cluster}
         return names - {""}
 
-    async def _inherits_claim(self, holder: OrderRef, ref: OrderRef, uid: str) -> bool:
-        """True if this order may take over a claim that `holder` has under a different cluster name.
+    async def _targets_for(self, name: str) -> list[Target]:
+        """Returns all registrations, oldest first. They come from a cache, unless this cluster may have two."""
+        targets = list(self._listed.values())
+        own = next((target for target in targets if target.name == name), None)
+        if own is None or time.monotonic() - self._listed_at > _LISTED_SECONDS:
+            return await self.refresh()
+        # The watcher signals the orders only once when the older of two registrations is deleted.
+        if any(own.is_declared_same(other) or own.has_same_server(other) for other in targets if other != own):
+            return await self.refresh()
+        return targets
 
-        It may if that name is no longer registered, no longer covers this namespace, or leads to the same order. Raises
-        `ClaimOwnerUnreachable` if the cluster of that name does not respond.
-        """
-        registrations = await self._registrations()
-        other = _find_registration(registrations, holder.cluster)
-        own = _find_registration(registrations, ref.cluster)
-        if other is None or own is None:
-            return True
-        match = await self._match(own, other, ref, uid)
-        if match is RegistrationMatch.UNKNOWN:
-            raise ClaimOwnerUnreachable(
-                f"{holder.workflow_id} is recorded as the owner of this order's resource, and cluster"
-                f" {holder.cluster} is unreachable, so the operator makes no changes. If {ref.cluster} is the same"
-                f" cluster under another name, delete the Secret that registers {holder.cluster}."
-            )
-        return match is not RegistrationMatch.DIFFERENT
-
-    async def _match(self, own: Registration, other: Registration, ref: OrderRef, uid: str) -> RegistrationMatch:
-        """Reads the order through the registration `other`, to find out whether both lead to the same cluster.
-
-        `DIFFERENT` and `UNKNOWN` are cached, so that not every reconciliation asks all other clusters.
-        """
-        if own.name == other.name:
-            return RegistrationMatch.SAME
-        now = time.monotonic()
-        pair = frozenset({own, other})
-        if now < self._different_until.get(pair, 0.0):
-            return RegistrationMatch.DIFFERENT
-        if now < self._silent_until.get(other, 0.0):
-            return RegistrationMatch.UNKNOWN
-        try:
-            async with asyncio.timeout(_ANSWER_SECONDS):
-                limits = namespaces_of(await self._clusters.registration(other.name))
-                if limits and ref.namespace not in limits:
-                    return RegistrationMatch.OUTSIDE
-                cluster = await self._clusters.get(other.name)
-                order = await cluster.get(self._registry[ref.kind].resource, ref.namespace, ref.name)
-        except (ClusterError, BadKubeconfig, UnregisteredCluster, TimeoutError):
-            self._silent_until[other] = now + _SILENT_SECONDS
-            return RegistrationMatch.UNKNOWN
-        if order is not None and order["metadata"]["uid"] == uid:
-            return RegistrationMatch.SAME
-        self._different_until = {
-            other_pair: until for other_pair, until in self._different_until.items() if now < until
-        }
-        self._different_until[pair] = now + _DIFFERENT_SECONDS
-        return RegistrationMatch.DIFFERENT
-
-    async def _registrations(self) -> list[Registration]:
-        if time.monotonic() - self._listed_at > _LISTED_SECONDS:
-            self._listed = await self._clusters.registrations()
-            self._listed_at = time.monotonic()
-        return self._listed
-
-
-def _find_registration(registrations: list[Registration], name: str) -> Registration | None:
-    return next((registration for registration in registrations if registration.name == name), None)
+    async def refresh(self) -> list[Target]:
+        """Lists the registrations, and reads those that have changed."""
+        listed = {}
+        for registration in await self._clusters.registrations():
+            try:
+                listed[registration] = self._listed.get(registration) or await self._clusters.target(registration.name)
+            except UnregisteredCluster:
+                continue
+        self._listed = listed
+        self._listed_at = time.monotonic()
+        targets = list(listed.values())
+        self._accepted = {key: known for key, known in self._accepted.items() if key[0] in targets}
+        self._silent_until = {target: until for target, until in self._silent_until.items() if target in targets}
+        return targets

@@ -1,12 +1,14 @@
-"""Detects target clusters that are registered under several names: both list an order with the same uid.
+"""Notices target clusters that seem to be registered under several names: both list an order with the same uid.
 
-Such an order is served under the oldest registration, which also receives the signals for the other names.
+A tenant can copy a uid, so this proves nothing. Such an order is signaled under each name, and the worker decides which
+of them reconciles it (`activities.orders.cluster_names`).
 """
 
 from __future__ import annotations
 
 import logging
 from collections import Counter
+from collections.abc import Iterable
 
 from activities.clients.kube.clusters import Registration
 from workflows.reconcile.order import OrderRef
@@ -18,10 +20,7 @@ _Order = tuple[str, str, str]
 
 
 class ClusterAliases:
-    """Chooses one cluster name for each order of a target cluster that is registered under several names.
-
-    If `edge` and the newer `edge-2` both list an order with the same uid, the order is served as one of `edge`.
-    """
+    """Groups the orders that several cluster names list with the same kind, namespace, name and uid."""
 
     def __init__(self) -> None:
         self._registered: dict[str, Registration] = {}
@@ -35,9 +34,9 @@ class ClusterAliases:
     def put(self, ref: OrderRef, uid: str) -> None:
         order = self._uids[ref] = (ref.kind, ref.key, uid)
         self._named.setdefault(order, set()).add(ref)
-        served = self.canonical_ref(ref)
-        for other in self._named[order] - {served}:
-            self._warn_about_duplicate(other.cluster, served.cluster)
+        oldest = min(self._named[order], key=self._registration_of)
+        for other in self._named[order] - {oldest}:
+            self._warn_about_duplicate(other.cluster, oldest.cluster)
 
     def drop(self, ref: OrderRef) -> None:
         order = self._uids.pop(ref, None)
@@ -52,17 +51,17 @@ class ClusterAliases:
         If `edge` and `edge-2` are one cluster and `edge` is removed, `shop/db@edge` is returned as `shop/db@edge-2`.
         """
         gone = [ref for ref in self._uids if ref.cluster == cluster]
-        served = [self._uids[ref] for ref in gone if self.canonical_ref(ref) == ref]
+        orders = [self._uids[ref] for ref in gone]
         for ref in gone:
             self.drop(ref)
         self._registered.pop(cluster, None)
         self._reported = {pair for pair in self._reported if cluster not in pair}
-        return [min(self._named[order], key=self._registration_of) for order in served if order in self._named]
+        return [ref for order in orders for ref in self._named.get(order, ())]
 
-    def canonical_ref(self, ref: OrderRef) -> OrderRef:
-        """Returns `ref` with the oldest of the cluster names under which that order is listed."""
-        order = self._uids.get(ref)
-        return min(self._named[order], key=self._registration_of) if order else ref
+    def under_all_names(self, orders: Iterable[OrderRef]) -> list[OrderRef]:
+        """Returns these orders, each also under the other cluster names that list it."""
+        named = (self._named[self._uids[ref]] if ref in self._uids else (ref,) for ref in orders)
+        return list(dict.fromkeys(ref for refs in named for ref in refs))
 
     def count_duplicates(self) -> Counter[tuple[str, str]]:
         """Counts the orders that are listed under two names of one cluster. The key is (newer name, oldest name)."""
@@ -80,8 +79,8 @@ class ClusterAliases:
         if (cluster, served) not in self._reported:
             self._reported.add((cluster, served))
             _log.warning(
-                "clusters %s and %s are the same cluster: its orders are reconciled under the name %s, which was"
-                " registered first. Keep the name used in the ControlPlanes' namespace assignments, check that its"
-                " registration covers all namespaces, and delete the Secret that registers the other name",
-                served, cluster, served,
-            )  # fmt: skip
+                "clusters %s and %s list an order with the same UID, so they seem to be the same cluster. Run"
+                " `c5c3-orders doctor` for the next step",
+                served,
+                cluster,
+            )

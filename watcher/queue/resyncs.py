@@ -105,7 +105,7 @@ class PeriodicResyncs:
             # A resync would try the rejected password again, and Keystone could lock the user out.
             return False
         # Requiring Ready also excludes paused, frozen and revoked orders.
-        return index.is_ready(ref) and index.names.canonical_ref(ref) == ref
+        return index.is_ready(ref)
 
     def _is_admin_rejected(self, plane: Plane) -> bool:
         views = self._index.planes.get(plane)

@@ -116,7 +116,7 @@ class StartupSignals:
         trusts_checkpoint = self._checkpoint.is_current and not all_orders
         wanted = changed if trusts_checkpoint else ready
         self._queue.add_to_backlog(
-            (), sorted(map(self._index.names.canonical_ref, wanted), key=lambda ref: ref.workflow_id)
+            (), sorted(self._index.names.under_all_names(wanted), key=lambda ref: ref.workflow_id)
         )
         self._queue.prefer(changed)
         return len(wanted), len(ready)

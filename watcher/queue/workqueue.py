@@ -99,7 +99,7 @@ class WorkQueue:
         """
         now = time.monotonic()
         fold = self._rates.child_min_interval if from_child else self._rates.min_interval
-        for ref in map(self._index.names.canonical_ref, orders):
+        for ref in self._index.names.under_all_names(orders):
             # Remove the order from the backlog only if this signal is certain to be sent. Other signals can be dropped
             # if the order is Ready.
             if not irrelevant_when_ready and origin is None:

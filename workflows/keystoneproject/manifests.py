@@ -10,7 +10,7 @@ from functools import partial
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT
-from workflows.api.orders.keystoneproject import KeystoneProjectStatus
+from workflows.api.orders.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
 from workflows.children.manifests import ChildManifests, default_ownership_marks
 from workflows.declaration.kind import own_claim
 from workflows.keystone import projects
@@ -72,12 +72,12 @@ def claim(plane: ControlPlane, name: str) -> str:
     return claim_name(plane.key, "Project", plane.admin_domain, name)
 
 
-def reported_claim(ref: OrderRef, order: ObservedOrder, _plane: ControlPlane | None) -> str:
-    """Returns the name of the Lease that claims the project in the order's status, if the status has one."""
+def reported_claim(ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> str:
+    """Returns the name of the Lease that claims the project in the order's status, or else the one in its spec."""
     if order.spec.get("existing"):
         # An order for an existing project reserves no project name. Its Lease only records the order's cluster.
         return own_claim(ref, order)
     status = KeystoneProjectStatus.model_validate(order.status)
-    if not status.project_id:
-        return ""
-    return claim_name(order.plane_key, "Project", status.domain_name, status.project_name)
+    if status.project_id:
+        return claim_name(order.plane_key, "Project", status.domain_name, status.project_name)
+    return claim(plane, KeystoneProjectSpec.model_validate(order.spec).effective_name(ref.name)) if plane else ""

@@ -7,7 +7,7 @@ from typing import Any
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_USER
-from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from workflows.api.orders.keystoneuser import KeystoneUserSpec
 from workflows.children.manifests import ChildManifests
 from workflows.delivery.secret import marks_with_delivered_secret
 from workflows.keystone.manifests import import_manifest, managed_manifest
@@ -40,7 +40,7 @@ def claim(plane: ControlPlane, name: str) -> str:
 
 
 def reported_claim(ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> str:
-    """Returns the name of the Lease that the order holds once its status has a `userID`. Empty before that."""
-    if plane is None or not KeystoneUserStatus.read(order.status).user_id:
+    """Returns the name of the Lease that claims the order's user name. Empty without a ControlPlane."""
+    if plane is None:
         return ""
     return claim(plane, KeystoneUserSpec.model_validate(order.spec).effective_name(ref.name))

@@ -2,6 +2,7 @@
 
 A registration may have two lists: `namespaces`, where services are placed, and `assignedNamespaces`, those of tenants.
 Orders are served in both. Only a registration without lists covers the whole cluster. An invalid list is refused.
+A third list, `previousNames`, has the names under which the same cluster was registered before.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import asyncio
 import re
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple, Protocol
@@ -27,6 +29,9 @@ REGISTRATION_LABEL = {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}
 
 _PLACED = "namespaces"
 _ASSIGNED = "assignedNamespaces"
+_PREVIOUS = "previousNames"
+_CLUSTER_NAME = re.compile(r"(?=.{1,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
+"""The name of a Secret."""
 
 _RECHECK_SECONDS = 30.0
 _LEFT_SECONDS = 30.0
@@ -84,6 +89,7 @@ async def connect_target(name: str, kubeconfig: bytes, renew: Renew | None = Non
 def kubeconfig_of(secret: Object) -> bytes:
     """The kubeconfig of a registration Secret. Raises `BadKubeconfig` if it is missing or a list is invalid."""
     namespaces_of(secret)
+    previous_names_of(secret)
     data = secret.get("data") or {}
     try:
         return text_files.from_base64(data["kubeconfig"] or "")
@@ -104,6 +110,47 @@ class Registration(NamedTuple):
     def from_secret(cls, secret: Object) -> Registration:
         meta = secret["metadata"]
         return cls(str(meta.get("creationTimestamp") or ""), meta["name"], str(meta.get("resourceVersion") or ""))
+
+
+class Target(NamedTuple):
+    """What a registration Secret says about its cluster.
+
+    server          see `Transport.verified_server`
+    namespaces      None for all
+    previous_names  the platform team's statement that these names were the same cluster
+    """
+
+    name: str
+    server: str = ""
+    namespaces: frozenset[str] | None = None
+    previous_names: frozenset[str] = frozenset()
+    version: str = ""
+
+    @classmethod
+    def from_secret(cls, secret: Object) -> Target:
+        """Leaves out what is invalid, because one registration must not stop the orders of other clusters."""
+        meta = secret["metadata"]
+        target = cls(meta["name"], version=str(meta.get("resourceVersion") or ""))
+        with suppress(BadKubeconfig):
+            target = target._replace(previous_names=frozenset(previous_names_of(secret)))
+        # Catch every error, because a tenant may have written the kubeconfig.
+        with suppress(Exception):
+            limits = namespaces_of(secret)
+            target = target._replace(namespaces=None if limits is None else frozenset(limits))
+            transport = kubeconfigs.target_transport(target.name, kubeconfig_of(secret))
+            target = target._replace(server=transport.verified_server)
+        return target
+
+    def covers(self, namespace: str) -> bool:
+        return self.namespaces is None or namespace in self.namespaces
+
+    def is_declared_same(self, other: Target) -> bool:
+        """True if one of the two registrations lists the other under `previousNames`."""
+        return self.name in other.previous_names or other.name in self.previous_names
+
+    def has_same_server(self, other: Target) -> bool:
+        """True if both name one server. That alone proves nothing, because its address and CA are public."""
+        return bool(self.server) and self.server == other.server
 
 
 def namespaces_of(secret: Object) -> list[str] | None:
@@ -130,12 +177,23 @@ def placed_namespaces_of(secret: Object) -> list[str] | None:
     return _parse_namespace_list(secret, _PLACED)
 
 
+def previous_names_of(secret: Object) -> list[str]:
+    """The names under which the cluster was registered before. Raises `BadKubeconfig`."""
+    names = _parse_list(secret, _PREVIOUS, "cluster", _CLUSTER_NAME, "edge-1,edge-2") or []
+    # The list has the current name too if the cluster has been renamed back.
+    return [name for name in names if name != secret["metadata"]["name"]]
+
+
 def _parse_namespace_list(secret: Object, key: str) -> list[str] | None:
+    return _parse_list(secret, key, "namespace", text_files.NAMESPACE, "team-a,team-b")
+
+
+def _parse_list(secret: Object, key: str, noun: str, pattern: re.Pattern[str], example: str) -> list[str] | None:
     """The entries under a key, separated by commas or line ends. None if the key is absent."""
     data = secret.get("data") or {}
     if key not in data:
         # Reject a misspelled key such as `Namespace` or `namespaces.txt`. Ignoring it would make
-        # the registration cover all namespaces.
+        # the registration cover all namespaces, or leave a renamed cluster without its resources.
         for other in data:
             if re.sub(r"[-_]|s?(\.txt)?$", "", other.lower()) + "s" == key.lower():
                 raise _invalid_registration(secret, f"its key {other!r} has no effect; rename it to {key}")
@@ -146,11 +204,11 @@ def _parse_namespace_list(secret: Object, key: str) -> list[str] | None:
         raise _invalid_registration(secret, f"{key} {error}") from None
     entries = [entry.strip() for line in lines if line for entry in line.removesuffix(",").split(",")]
     if not entries:
-        raise _invalid_registration(secret, f"{key} key present but empty; list the namespaces, or remove the key")
+        raise _invalid_registration(secret, f"{key} key present but empty; list the {noun}s, or remove the key")
     for entry in entries:
-        if not text_files.NAMESPACE.fullmatch(entry):
+        if not pattern.fullmatch(entry):
             raise _invalid_registration(
-                secret, f"{key} entry {entry[:70]!r} is not a namespace name; write them as team-a,team-b"
+                secret, f"{key} entry {entry[:70]!r} is not a {noun} name; write them as {example}"
             )
     return sorted(set(entries))
 
@@ -235,6 +293,10 @@ class Clusters:
         if secret is None or not _has_registration_label(secret):
             raise UnregisteredCluster(f"no Secret {self._namespace}/{name} registers a cluster with this name")
         return secret
+
+    async def target(self, name: str) -> Target:
+        """The content of a registration. Raises `UnregisteredCluster` or `ClusterError`."""
+        return Target.from_secret(await self.registration(name))
 
     async def registrations(self) -> list[Registration]:
         """All registrations of target clusters, the oldest first."""

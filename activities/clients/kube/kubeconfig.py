@@ -211,10 +211,18 @@ def _build_transport(cluster: Fields, user: Fields, folder: Path) -> Transport:
     secure = server.scheme == "https"
     tls, tls_digest = _build_tls_context(cluster, user, folder) if secure else (None, "")
     server_name = _string_field(cluster, "tls-server-name").strip() if secure else ""
+    address = str(server).rstrip("/")
+    verified_server = ""
+    if tls is not None and tls.verify_mode is not ssl.CERT_NONE:
+        authority = _read_credential(
+            cluster, "certificate-authority-data", "certificate-authority", folder, text_files.pem
+        )
+        verified_server = hashlib.sha256(repr((address, server_name, authority)).encode()).hexdigest()
     return Transport(
-        str(server).rstrip("/"),
+        address,
         tls=tls,
         tls_digest=tls_digest,
+        verified_server=verified_server,
         server_name=server_name or None,
         proxy=proxies.parse("proxy-url", proxy) if proxy else proxies.for_server(server),
         headers=_impersonation(user),

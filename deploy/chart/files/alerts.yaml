@@ -62,10 +62,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The same cluster is registered as both {{ $labels.cluster }} and {{ $labels.served_as }}.
+          summary: The same cluster seems to be registered as both {{ $labels.cluster }} and {{ $labels.served_as }}.
           description: >-
-            {{ $value }} orders are listed under both names. They are reconciled under the name of the older
-            registration, {{ $labels.served_as }}.
+            {{ $value }} orders are listed under both names with the same UID. Run c5c3-orders doctor for the
+            next step.
           runbook_url: docs/runbook.md#c5c3clusterregisteredtwice
 
       # A ControlPlane is probed every five minutes, so this alert and the next fire within 15 minutes of a fault.

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
+from base64 import b64encode
+from typing import Any, Self
+from unittest.mock import AsyncMock
 
 from typing_extensions import override
 
-from activities.clients.kube.clusters import Clusters, Registration
+from activities.clients.kube.clusters import Clusters, Registration, Target, UnregisteredCluster
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.things import NOW, order
 from workflows.api.lockout import Lockout
@@ -16,23 +18,44 @@ NEW, OLD = order(cluster="new"), order(cluster="old")
 
 
 class Registered(Clusters):
-    """Target clusters by their names, oldest first."""
+    """Target clusters by their names, oldest first. Two names of one fake have the same server.
+
+    keys         further keys of each registration Secret, such as `{"new": {"previousNames": "old"}}`
+    other_route  names whose kubeconfig has an address of its own, such as that of a load balancer
+    """
 
     def __init__(self, **targets: FakeApiServer) -> None:
         super().__init__(FakeApiServer(), "clusters")
         self.targets = targets
+        self.keys: dict[str, dict[str, str]] = {}
+        self.other_route: set[str] = set()
+        for server in targets.values():
+            vars(server).setdefault("authenticated_server", AsyncMock(return_value=str(id(server))))
+
+    def renamed(self, name: str, previous_names: str) -> Self:
+        """Sets `previousNames` in a registration."""
+        self.keys.setdefault(name, {})["previousNames"] = previous_names
+        return self
 
     @override
     async def get(self, name: str) -> FakeApiServer:
+        if name and name not in self.targets:
+            raise UnregisteredCluster(name)
         return self.targets[name] if name else self.management
 
     @override
     async def registrations(self) -> list[Registration]:
-        return [Registration(str(age), name) for age, name in enumerate(self.targets)]
+        return [Registration(str(age), name, str(self.keys.get(name))) for age, name in enumerate(self.targets)]
 
     @override
     async def registration(self, name: str) -> Body:
-        return {"metadata": {"name": name}, "data": {}}
+        data = {key: b64encode(value.encode()).decode() for key, value in self.keys.get(name, {}).items()}
+        return {"metadata": {"name": name}, "data": data}
+
+    @override
+    async def target(self, name: str) -> Target:
+        server = name if name in self.other_route else str(id(self.targets[name]))
+        return (await super().target(name))._replace(server=server)
 
 
 def lockout(cluster: str = "", **more: Any) -> Lockout:

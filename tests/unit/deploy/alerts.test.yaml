@@ -261,8 +261,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: edge-3, served_as: edge-2}
             exp_annotations:
-              summary: The same cluster is registered as both edge-3 and edge-2.
-              description: 4 orders are listed under both names. They are reconciled under the name of the older registration, edge-2.
+              summary: The same cluster seems to be registered as both edge-3 and edge-2.
+              description: 4 orders are listed under both names with the same UID. Run c5c3-orders doctor for the next step.
               runbook_url: docs/runbook.md#c5c3clusterregisteredtwice
       - {eval_time: 4m, alertname: C5C3ClusterRegisteredTwice, exp_alerts: []}
       - eval_time: 37m

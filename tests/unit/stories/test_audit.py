@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from base64 import b64encode
 from datetime import UTC, datetime
 
 from activities.clients.errors import ClusterError
@@ -272,7 +273,8 @@ async def test_an_order_keeps_its_children_when_its_cluster_is_renamed(story):
                 kind, namespace, name, {"metadata": {"labels": ownership_labels(former)}, "spec": spec}
             )
     registration = {"namespace": REGISTRATIONS, "name": "edge-1", "labels": REGISTRATION_LABEL}
-    await story.admin.create(kinds.SECRET, {"metadata": registration})
+    data = {"previousNames": b64encode(b"former").decode()}
+    await story.admin.create(kinds.SECRET, {"metadata": registration, "data": data})
 
     async def get(name):
         if name == "former":

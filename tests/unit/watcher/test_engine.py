@@ -190,10 +190,10 @@ async def test_a_cluster_that_is_removed_is_left_alone_and_others_go_on(rig: Rig
 
 
 @clock.virtual
-async def test_a_cluster_that_is_registered_twice_is_served_as_the_older_registration(
+async def test_order_that_two_registrations_list_with_one_uid_is_signalled_under_both(
     rig: Rig, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Whichever is listed first. When the older one is gone, the other one serves the same orders."""
+    """The UID may be a copy. When the older registration is gone, the other one is signaled again."""
     secrets, old, new = rig.server.of("secrets"), ref("far", cluster="edge-1"), ref("far", cluster="another")
     async with serving(bookmark_seconds=0.1) as (target, _):
         target.objects = [ready(order("far"))]
@@ -202,14 +202,15 @@ async def test_a_cluster_that_is_registered_twice_is_served_as_the_older_registr
         secrets.objects = [second, first]
         async with running(rig.engine):
             await until(lambda: rig.engine.snapshot().duplicate_orders == {("another", "edge-1"): 1})
-            assert [m for m in caplog.messages if "clusters edge-1 and another are the same" in m]
+            assert [m for m in caplog.messages if "clusters edge-1 and another list an order with the same UID" in m]
             await until(lambda: old in rig.signaller.signalled)
             await asyncio.sleep(0.2)
             rig.signaller.signals.clear()
             await target.say("MODIFIED", order("far", generation=2))
             await until(lambda: rig.signaller.signals)
             await asyncio.sleep(0.2)
-            assert set(rig.signaller.signalled) == {old}
+            assert set(rig.signaller.signalled) == {old, new}
+            rig.signaller.signals.clear()
             await secrets.say("DELETED", first)
             await until(lambda: new in rig.signaller.signalled)
             assert rig.signaller.started(new)

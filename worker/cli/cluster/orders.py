@@ -262,18 +262,6 @@ async def list_orders(
     )
 
 
-def orders_by_uid(orders: Sequence[Order], cluster_names: Sequence[str]) -> dict[str, Order]:
-    """Returns the orders by uid. An order listed under two names of one cluster is kept under the older name.
-
-    cluster_names  the names of the target clusters, oldest first
-    """
-    rank = {name: number for number, name in enumerate(cluster_names)}
-    by_uid: dict[str, Order] = {}
-    for order in sorted(orders, key=lambda order: rank.get(order.cluster, -1)):
-        by_uid.setdefault(order.uid, order)
-    return by_uid
-
-
 async def registered_namespaces(clusters: Clusters, name: str) -> tuple[str | None, ...]:
     """Returns the namespaces to which a cluster's registration is limited, or EVERYWHERE."""
     limits = namespaces_of(await clusters.registration(name)) if name else None

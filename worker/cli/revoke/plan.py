@@ -15,6 +15,7 @@ from datetime import UTC, datetime
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from activities.lockout.owners import find_orders
+from activities.orders.cluster_names import ClusterNames
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster.clients import describe_error
 from worker.cli.output.errors import CommandError
@@ -97,6 +98,7 @@ async def plan_revocation(
         hint = f". Available ControlPlanes: {join_truncated([other.key for other in planes])}" if planes else ""
         raise CommandError(f"there is no ControlPlane {plane}".rstrip() + hint)
 
+    cluster_names = ClusterNames(clusters, registry)
     all_plans = []
     now = datetime.now(UTC)
     for plane_namespace in sorted(plane_namespaces):
@@ -112,6 +114,7 @@ async def plan_revocation(
             disable_projects=disable_projects or has_disabled_projects,
             since=since,
             requested=now,
+            other_names=await _other_names(cluster_names, plane_namespace, namespace, cluster),
         )
         beside = tuple(other for other in planes if other.namespace == plane_namespace)
         searches = [find_orders(management, kind, request, with_traces=False) for kind in registry]
@@ -129,6 +132,17 @@ async def plan_revocation(
     if not any(plan.applies for plan in applying):
         await _require_namespace(clusters, namespace, cluster)
     return applying
+
+
+async def _other_names(names: ClusterNames, plane_namespace: str, namespace: str, cluster: str) -> frozenset[str]:
+    """Returns the other names of a target cluster for the preview. The worker looks them up itself."""
+    if not cluster:
+        return frozenset()
+    try:
+        return frozenset(await names.of_namespace(plane_namespace, namespace, cluster) - {cluster})
+    except ClusterError:
+        # Revoking access requires no permission to read the registrations.
+        return frozenset()
 
 
 async def _require_namespace(clusters: Clusters, namespace: str, cluster: str) -> None:
@@ -153,7 +167,8 @@ def same_name_on_other_clusters(all_plans: Sequence[RevokePlan]) -> list[str]:
     request = all_plans[0].request
     planes = (plane for plan in all_plans for plane in plan.planes)
     clusters = {cluster for plane in planes for cluster in _assigned_clusters(plane, request.namespace)}
-    return [f"{request.namespace}@{cluster or MANAGEMENT}" for cluster in sorted(clusters - {request.cluster})]
+    revoked = {name for plan in all_plans for name in plan.request.cluster_names}
+    return [f"{request.namespace}@{cluster or MANAGEMENT}" for cluster in sorted(clusters - revoked)]
 
 
 def _assigned_clusters(plane: ControlPlane, namespace: str) -> set[str]:

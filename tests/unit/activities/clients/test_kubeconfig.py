@@ -22,6 +22,7 @@ from activities.clients.kube.clusters import (
     kubeconfig_of,
     namespaces_of,
     placed_namespaces_of,
+    previous_names_of,
 )
 from deploy.local.authority import authority
 from tests.support.encodings import SAVED
@@ -166,9 +167,25 @@ def test_namespace_lists_of_a_cluster_registration_work_however_an_editor_saved_
         assert (namespaces_of(both), placed_namespaces_of(both)) == (["a", "b", "openstack"], ["openstack"])
 
 
+@pytest.mark.parametrize("text", ["b.eu,a\n", "a , b.eu,a\n", "a\nb.eu\n", "a,\nedge,\nb.eu,\n"])
+def test_previous_names_of_a_cluster_registration_work_however_an_editor_saved_them(text: str) -> None:
+    assert previous_names_of(secret(kubeconfig=b"")) == []
+    for save in SAVED.values():
+        assert previous_names_of(secret("edge", previousNames=save(text))) == ["a", "b.eu"]
+
+
 @pytest.mark.parametrize(
     ("lists", "words"),
     [
+        ({"previousNames": b"\n"}, "previousNames key present but empty; list the clusters"),
+        *(
+            ({key: b"a"}, f"its key {key!r} has no effect; rename it to previousNames")
+            for key in ("previousName", "previous-names", "previous_names.txt", "PreviousNames")
+        ),
+        *(
+            ({"previousNames": entry.encode()}, "is not a cluster name")
+            for entry in ("Edge", "a b", "a;b", "a,,b", "*", "[a]", '"a"', "team@edge", "a" * 254)
+        ),
         ({"namespaces": b""}, "namespaces key present but empty"),
         ({"namespaces": b"a", "assignedNamespaces": b" \n"}, "assignedNamespaces key present but empty"),
         ({"assignedNamespaces": b"a"}, "assignedNamespaces without namespaces"),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from types import SimpleNamespace
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import Mock
 
 import pytest
 
@@ -103,7 +103,6 @@ def test_lockout_prefers_the_plane_that_serves_the_kind() -> None:
 
 @clock.virtual
 async def test_lockout_covers_every_registration_that_reaches_an_order() -> None:
-    registered = SimpleNamespace(linked=AsyncMock(return_value=set()), names=AsyncMock(return_value=("old", "new")))
-    lockout = Mock(cluster="new")
-    await LockoutEnforcer._with_other_names(SimpleNamespace(_registered=registered), lockout, Mock(orders=[Mock()]))
-    lockout.model_copy.assert_called_once_with(update={"other_names": {"old"}})
+    server = FakeApiServer()
+    enforcer = LockoutEnforcer(Registered(old=server, new=server, other=FakeApiServer()), REGISTRY, Mock())
+    assert (await enforcer._with_other_names(lockout("new"))).other_names == {"old"}

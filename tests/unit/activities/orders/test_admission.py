@@ -8,7 +8,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 from unittest import mock
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock
 
 import pytest
 from temporalio.exceptions import ApplicationError
@@ -17,9 +17,9 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import Clusters
 from activities.keystone import membership
 from activities.lockout.passes import LockoutPassRunner
-from activities.orders import cluster_names
 from activities.orders.activities import OrderActivities
-from activities.orders.cluster_names import ClaimOwnerUnreachable, ClusterNames, RegistrationMatch
+from activities.orders.cluster_names import ClusterNames, ClusterUnreachable
+from activities.orders.locating import ChildLocator
 from activities.orders.lockouts import LockoutReader
 from activities.orders.parsing import with_lifted_pause, with_rotation
 from activities.orders.planes import plane_of_tenant
@@ -78,30 +78,34 @@ async def takes_over(clusters: Clusters, holder: OrderRef, uid: str = "uid-1", *
     writer = Writer(clusters.management, AsyncMock())
     await claims.claim(writer, "openstack", CLAIM, holder.workflow_id, ownership_labels(holder))
     read = inputs(status=STATUS).order.model_copy(update={"uid": uid})
-    located = await ClusterNames(clusters, REGISTRY).locate_children(ref, read, PLANE, transfer_claim=True)
+    locator = ChildLocator(clusters, REGISTRY, ClusterNames(clusters, REGISTRY))
+    location = await locator.locate(ref, read, PLANE)
+    await locator.transfer_claims(location)
     is_taken = await claims.holder_of(clusters.management, "openstack", CLAIM) == ref.workflow_id
-    assert located.made_on == (holder.cluster if is_taken else "")
+    assert location.ref.made_on == (holder.cluster if is_taken else "")
     return is_taken
 
 
 @clock.virtual
-async def test_order_takes_over_only_its_own_claim_from_an_unregistered_cluster() -> None:
+async def test_order_takes_over_only_its_own_claim_from_a_previous_name() -> None:
     clusters = Registered(new=FakeApiServer())
-    assert await takes_over(clusters, OLD)
-    assert await takes_over(clusters, OLD), "the labels still have the former name"
+    assert not await takes_over(clusters, OLD)
+    assert await takes_over(clusters.renamed("new", "old"), OLD)
+    clusters.keys.clear()
+    assert await takes_over(clusters, OLD), "a transferred claim stays valid, and its labels have the previous name"
     assert not await takes_over(Registered(), OLD, ref=ORDER)
     for other in (ORDER, order("other", cluster="old"), OLD.model_copy(update={"kind": "KeystoneUser"})):
-        assert not await takes_over(Registered(new=FakeApiServer()), other)
+        assert not await takes_over(Registered(new=FakeApiServer()).renamed("new", "old"), other)
 
 
 @clock.virtual
-async def test_order_takes_over_a_claim_from_a_registered_cluster_only_if_that_has_the_same_order() -> None:
-    clusters = Registered(new=FakeApiServer(), old=FakeApiServer())
+async def test_order_takes_over_a_claim_from_a_registered_previous_name_only_if_that_has_the_same_order() -> None:
+    clusters = Registered(new=FakeApiServer(), old=FakeApiServer()).renamed("new", "old")
     assert not await takes_over(clusters, OLD)
     uid = await place(clusters, OLD)
     assert not await takes_over(clusters, OLD)
     silent = AsyncMock(side_effect=TimeoutError)
-    with mock.patch.object(clusters.targets["old"], "get", silent), pytest.raises(ClaimOwnerUnreachable):
+    with mock.patch.object(clusters.targets["old"], "get", silent), pytest.raises(ClusterUnreachable):
         await takes_over(clusters, OLD, uid)
     assert await takes_over(clusters, OLD, uid)
 
@@ -117,7 +121,7 @@ async def test_order_is_reconciled_only_under_the_oldest_name_of_its_cluster() -
 
 @clock.virtual
 async def test_lockout_follows_a_renamed_cluster_and_spares_other_clusters() -> None:
-    clusters = Registered(new=FakeApiServer())
+    clusters = Registered(new=FakeApiServer()).renamed("new", "old")
     for name, holder in ((CLAIM, OLD), ("unrelated", order(cluster="other"))):
         await claims.claim(clusters.management, "openstack", name, holder.workflow_id, ownership_labels(holder))
     for cluster in ("", "old", "other"):
@@ -255,7 +259,7 @@ def test_undo_lifts_a_pause_only_for_the_spec_that_was_complete(intact: str, is_
 
 @clock.virtual
 async def test_admission_finds_the_children_under_the_former_name_of_the_cluster() -> None:
-    clusters = Registered(new=FakeApiServer())
+    clusters = Registered(new=FakeApiServer()).renamed("new", "old")
     await assign(clusters, NEW)
     await place(clusters, NEW, finalizers=[REGISTRY[NEW.kind].finalizer])
     await clusters.targets["new"].patch(KEYSTONE_PROJECT, NEW.namespace, NEW.name, {"status": STATUS}, sub="status")
@@ -288,16 +292,3 @@ async def test_probed_login_is_read_only_for_a_served_external_plane(is_served: 
     raw = {"metadata": {"name": "cp", "namespace": "openstack"}, "spec": {"services": {"keystone": {"mode": mode}}}}
     await plane_of_tenant(management, kinds, raw, "shop", "")
     assert management.reads.since_scheduled.called is reads
-
-
-@pytest.mark.parametrize(
-    ("limit", "match"), [(ORDER.namespace, RegistrationMatch.SAME), ("elsewhere", RegistrationMatch.OUTSIDE)]
-)
-@clock.virtual
-async def test_registration_reaches_only_orders_in_its_namespaces(
-    monkeypatch: pytest.MonkeyPatch, limit: str, match: RegistrationMatch
-) -> None:
-    monkeypatch.setattr(cluster_names, "namespaces_of", lambda _: [limit])
-    clusters = AsyncMock()
-    clusters.get.return_value.get.return_value = {"metadata": {"uid": "uid-1"}}
-    assert await ClusterNames(clusters, REGISTRY)._match(Mock(), Mock(), ORDER, "uid-1") is match

@@ -1,193 +1,283 @@
-"""A cluster with several registered names: which name serves an order and owns its children."""
+"""A cluster with several names: what counts as evidence, which name serves an order, and which owns its children."""
 
 from __future__ import annotations
 
-import base64
-from datetime import UTC, datetime
-from types import SimpleNamespace
-from typing import Any, cast
+import asyncio
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from unittest import mock
 
 import pytest
+import yaml
 
 from activities.clients.errors import ClusterError
-from activities.clients.kube.cluster import Cluster, Object
-from activities.clients.kube.clusters import Clusters, Registration, UnregisteredCluster
-from activities.orders.activities import OrderActivities
-from activities.orders.cluster_names import ClaimOwnerUnreachable, ClusterNames
+from activities.clients.kube import kubeconfig
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import REGISTRATION_LABEL, Clusters
+from activities.orders.cluster_names import ClusterNames, ClusterUnreachable
+from activities.orders.locating import NO_CHILDREN, ChildLocator
 from activities.orders.lockouts import LockoutReader
+from activities.projection import claims
+from deploy.local.authority import authority
+from tests.support import clock
+from tests.support.decisions.objects import PLANE, inputs
 from tests.support.fakes.apiserver import FakeApiServer
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, Kind
-from workflows.api.lockout import Lockout
+from tests.support.steps.admission import Registered, lockout
+from tests.support.tenants import encoded
+from tests.support.things import order
+from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
 from workflows.keystoneproject import manifests
-from workflows.reconcile.naming import claim_name, ownership_labels
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import ObservedOrder
+from workflows.reconcile.naming import ownership_labels
 from workflows.registry import REGISTRY
 
-CLAIM = claim_name("openstack/cp", "Project", "Default", "reporting")
-SEEN = ObservedOrder(
-    uid="u1",
-    plane_key="openstack/cp",
-    finalized=True,
-    status={"projectID": "p1", "projectName": "reporting", "domainName": "Default"},
+SEEN = inputs().order
+CLAIM = manifests.claim(PLANE, order().name)
+
+
+def ref(cluster):
+    return order(cluster=cluster)
+
+
+def server(uid=SEEN.uid):
+    """A cluster that has the order, with this UID."""
+    fake = FakeApiServer()
+    meta = {"name": order().name, "namespace": order().namespace, "uid": uid, "managedFields": []}
+    fake.put_back(KEYSTONE_PROJECT, {"apiVersion": "", "kind": "", "metadata": meta})
+    return fake
+
+
+@contextmanager
+def down(fake):
+    failing = mock.AsyncMock(side_effect=ClusterError("reading", 0, "TimeoutError", ""))
+    with mock.patch.object(fake, "_request", failing), mock.patch.object(fake, "authenticated_server", failing):
+        yield failing
+
+
+async def claimed(clusters, holder, labelled=None):
+    labels = ownership_labels(ref(labelled or holder))
+    await claims.claim(clusters.management, "openstack", CLAIM, ref(holder).workflow_id, labels)
+
+
+async def with_child(clusters, cluster):
+    name = manifests.marks(ref(cluster)).prefix + "project"
+    meta = {"name": name, "namespace": "openstack", "labels": ownership_labels(ref(cluster))}
+    await clusters.management.create(KORC_PROJECT, {"metadata": meta})
+
+
+async def located(clusters, cluster, uid=SEEN.uid):
+    locator = ChildLocator(clusters, REGISTRY, ClusterNames(clusters, REGISTRY))
+    return await locator.locate(ref(cluster), SEEN.model_copy(update={"uid": uid}), PLANE)
+
+
+@clock.virtual
+async def test_order_on_a_server_with_two_registrations_is_served_under_the_older_name():
+    one = server()
+    names = ClusterNames(Registered(copy=server(), old=one, new=one), REGISTRY)
+    assert await names.names(ref("new"), SEEN.uid) == ("old", "new")
+    assert await names.names(ref("old"), SEEN.uid) == ("old", "new")
+    assert await names.names(ref("copy"), SEEN.uid) == ("copy",), "an equal UID is no evidence"
+
+
+@clock.virtual
+async def test_unrelated_cluster_gets_no_request():
+    clusters = Registered(other=server(), new=server())
+    with down(clusters.targets["other"]) as requests:
+        assert (await located(clusters, "new")).ref == ref("new")
+    assert not requests.called
+
+
+@clock.virtual
+async def test_outage_moves_no_order_to_the_newer_name_but_the_deletion_of_the_older_does_at_once():
+    clusters = Registered(old=(one := server()), new=one)
+    names = ClusterNames(clusters, REGISTRY)
+    await names.names(ref("new"), SEEN.uid)
+    await asyncio.sleep(3600)
+    with down(one):
+        assert await names.names(ref("new"), SEEN.uid) == ("old", "new")
+    del clusters.targets["old"]
+    assert await names.names(ref("new"), SEEN.uid) == ("new",)
+
+
+@clock.virtual
+async def test_registration_without_the_namespace_serves_nothing_and_passes_on_children_only_with_evidence():
+    clusters = Registered(old=(one := server()), new=one)
+    clusters.keys["old"] = {"namespaces": "elsewhere"}
+    await claimed(clusters, "old")
+    assert await ClusterNames(clusters, REGISTRY).names(ref("new"), SEEN.uid) == ("new",)
+    assert (await located(clusters, "new")).ref.made_on == "old"
+    clusters.other_route = {"old"}
+    assert (await located(clusters, "new")).held_by == "old"
+
+
+with TemporaryDirectory() as folder:
+    CA, OTHER_CA = (authority(Path(folder), name).certificate.read_text() for name in ("one", "other"))
+ADDRESS = {"server": "https://edge.invalid:6443", "certificate-authority-data": CA}
+UNVERIFIED = {**ADDRESS, "insecure-skip-tls-verify": True}
+PLAIN = {"server": "http://edge.invalid"}
+
+
+async def register(clusters, name, fields, token):
+    entries = {"cluster": fields, "user": {"token": token}, "context": {"cluster": "x", "user": "x"}}
+    text = yaml.safe_dump({f"{key}s": [{"name": "x", key: value}] for key, value in entries.items()})
+    meta = {"name": name, "namespace": "clusters", "labels": REGISTRATION_LABEL}
+    await clusters.management.apply(SECRET, {"metadata": meta, "data": encoded({"kubeconfig": text})}, force=True)
+
+
+@pytest.fixture
+def by_token(monkeypatch):
+    """Answers the requests of real clients according to their token, without a connection."""
+
+    async def request(self, method, *_args, **_kwargs):
+        token = self.connection.transport.authorization.removeprefix("Bearer ")
+        if token == "invalid":
+            raise ClusterError("reading", 401, "Unauthorized", "")
+        if method == "POST":
+            return {"status": {"userInfo": {"username": token or "system:anonymous"}}}
+        if token == "unprivileged":
+            raise ClusterError("reading", 403, "Forbidden", "")
+        return {"metadata": {}, "items": []}
+
+    monkeypatch.setattr(Cluster, "_request", request)
+
+
+@pytest.mark.parametrize(
+    ("older", "token", "newer", "is_same"),
+    [
+        (ADDRESS, "valid", ADDRESS, True),
+        (
+            {"server": "EDGE.invalid:6443/", "certificate-authority-data": CA.replace("\n", "\r\n")},
+            "valid",
+            ADDRESS,
+            True,
+        ),
+        *((ADDRESS, token, ADDRESS, False) for token in ("invalid", "unprivileged", "")),
+        ({**ADDRESS, "server": "https://edge.invalid:6443/other"}, "valid", ADDRESS, False),
+        ({**ADDRESS, "tls-server-name": "other"}, "valid", ADDRESS, False),
+        ({**ADDRESS, "certificate-authority-data": CA + OTHER_CA}, "valid", ADDRESS, False),
+        (UNVERIFIED, "valid", ADDRESS, False),
+        (UNVERIFIED, "valid", UNVERIFIED, False),
+        (PLAIN, "valid", PLAIN, False),
+    ],
 )
+@clock.virtual
+async def test_two_kubeconfigs_are_evidence_only_if_one_verified_server_accepts_both(
+    by_token, older, token, newer, is_same
+):
+    clusters = Clusters(FakeApiServer(), "clusters")
+    await register(clusters, "a", older, token)
+    await register(clusters, "b", newer, "valid")
+    names = ClusterNames(clusters, REGISTRY)
+    for name in "ab":
+        assert await names.names(ref(name), SEEN.uid) == (("a", "b") if is_same else (name,))
+    await clusters.close()
 
 
-def ref(cluster: str, made_on: str = "") -> OrderRef:
-    return OrderRef(kind="KeystoneProject", cluster=cluster, namespace="team-a", name="reporting", made_on=made_on)
+@clock.virtual
+async def test_client_of_an_earlier_kubeconfig_is_no_evidence_for_the_present_one(by_token):
+    clusters = Clusters(FakeApiServer(), "clusters")
+    await register(clusters, "a", {**ADDRESS, "server": "https://own.invalid"}, "valid")
+    await register(clusters, "b", ADDRESS, "valid")
+    await clusters.get("a")
+    await register(clusters, "a", ADDRESS, "invalid")
+    assert await ClusterNames(clusters, REGISTRY).names(ref("b"), SEEN.uid) == ("b",)
+    await clusters.close()
 
 
-class Held:
-    """One API server's objects, by kind and name."""
+@clock.virtual
+async def test_response_during_which_the_server_name_was_renewed_is_no_evidence():
+    def transport(**more):
+        return kubeconfig._build_transport({**ADDRESS, **more}, {}, mock.MagicMock())
 
-    def __init__(self, orders: dict[str, str] | None = None) -> None:
-        self.objects: dict[tuple[str, str], Object] = {
-            (KEYSTONE_PROJECT.plural, name): {"metadata": {"name": name, "uid": uid}}
-            for name, uid in (orders or {}).items()
-        }
-        self.gets = 0
-        self.down = False
-        self.patches: list[Object] = []
+    cluster = Cluster("a", transport(**{"tls-server-name": "own"}))
 
-    async def get(self, kind: Kind, _: str, name: str) -> Object | None:
-        self.gets += 1
-        if self.down:
-            raise ClusterError("reading", 0, "TimeoutError", "")
-        return self.objects.get((kind.plural, name))
+    async def user_name():
+        cluster.connection._renewal.transport = transport()
+        return "operator"
 
-    async def patch(self, kind: Kind, _: str, name: str, body: Object) -> Object:
-        self.patches.append(body)
-        live = self.objects[kind.plural, name]
-        live["spec"] = {**live["spec"], **body["spec"]}
-        return live
+    cluster.user_name = user_name
+    assert await cluster.authenticated_server() == ""
 
 
-class Known:
-    """Registrations, the oldest first, and what each reaches."""
-
-    def __init__(self, clusters: dict[str, Held], **namespaces: str) -> None:
-        self.management = Held()
-        self.clusters = clusters
-        self._namespaces = namespaces
-
-    async def registrations(self) -> list[Registration]:
-        return [Registration(f"2026-01-0{age}", name) for age, name in enumerate(self.clusters, 1)]
-
-    async def registration(self, name: str) -> Object:
-        if name not in self.clusters:
-            raise UnregisteredCluster(name)
-        listed = self._namespaces.get(name)
-        return {"data": {"namespaces": base64.b64encode(listed.encode()).decode()} if listed else {}}
-
-    async def get(self, name: str) -> Cluster:
-        return cast(Cluster, self.clusters[name])
-
-    def claimed(self, holder: OrderRef) -> None:
-        meta = {"name": CLAIM, "uid": "l", "resourceVersion": "1", "labels": ownership_labels(holder)}
-        lease = {"metadata": meta, "spec": {"holderIdentity": holder.workflow_id}}
-        self.management.objects[LEASE.plural, CLAIM] = lease
+@clock.virtual
+async def test_children_without_a_claim_are_found_under_any_previous_name():
+    clusters = Registered(new=server())
+    await with_child(clusters, "first")
+    assert not (await located(clusters.renamed("new", "second"), "new")).has_children
+    location = await located(clusters.renamed("new", "first,second"), "new")
+    assert (location.ref.made_on, set(location.other_names)) == ("first", {"second", "new"})
 
 
-def names_of(known: Any) -> ClusterNames:
-    return ClusterNames(cast(Clusters, known), REGISTRY)
+@pytest.mark.parametrize(("current", "previous"), [("third", "second"), ("third", "first"), ("first", "second")])
+@clock.virtual
+async def test_claim_follows_a_chain_of_renames(current, previous):
+    clusters = Registered(**{current: server()}).renamed(current, previous)
+    await claimed(clusters, "second", labelled="first")
+    location = await located(clusters, current)
+    assert (location.ref.labelled_cluster, len(location.transfers), location.held_by) == ("first", 1, "")
 
 
-async def test_order_reachable_by_two_registrations_is_served_under_the_older_name() -> None:
-    cluster = Held({"reporting": "u1"})
-    known = names_of(Known({"edge-1": cluster, "renamed": cluster, "other": Held({"reporting": "u2"})}))
-    assert await known.names(ref("renamed"), "u1") == ("edge-1", "renamed")
-    assert await known.names(ref("edge-1"), "u1") == ("edge-1", "renamed")
-    assert await known.names(ref("other"), "u2") == ("other",)
+@clock.virtual
+async def test_name_that_two_clusters_list_is_inherited_by_neither_unless_they_have_other_namespaces():
+    clusters = Registered(one=server(), two=server()).renamed("one", "old").renamed("two", "old")
+    await claimed(clusters, "old")
+    assert [(await located(clusters, name)).held_by for name in ("one", "two")] == ["old", "old"]
+    clusters.keys["two"]["namespaces"] = "elsewhere"
+    assert (await located(clusters, "one")).ref.made_on == "old"
 
 
-async def test_check_whether_two_registrations_are_the_same_cluster_is_made_only_once() -> None:
-    other = Held({"reporting": "u2"})
-    known = names_of(Known({"other": other, "edge-1": Held({"reporting": "u1"})}))
-    for _ in range(3):
-        assert await known.names(ref("edge-1"), "u1") == ("edge-1",)
-    assert other.gets == 1
+@clock.virtual
+async def test_cluster_that_reuses_a_name_gets_no_children_that_the_renamed_cluster_has_taken_along():
+    clusters = Registered(new=server(), old=server("another")).renamed("new", "old")
+    await claimed(clusters, "new", labelled="old")
+    await with_child(clusters, "old")
+    assert (await located(clusters, "new")).ref.made_on == "old"
+    location = await located(clusters, "old", "another")
+    assert (location.held_by, location.ref.made_on, location.other_names) == ("new", NO_CHILDREN, ())
 
 
-async def test_unreachable_or_differently_scoped_registration_does_not_count_as_an_alias() -> None:
-    cluster, dead = Held({"reporting": "u1"}), Held()
-    dead.down = True
-    known = names_of(Known({"dead": dead, "edge-1": cluster, "renamed": cluster}, **{"edge-1": "team-b"}))
-    for _ in range(3):
-        assert await known.names(ref("renamed"), "u1") == ("renamed",)
-    assert dead.gets == 1
+@clock.virtual
+async def test_order_with_children_is_not_frozen_by_a_claim_that_another_cluster_has_taken():
+    clusters = Registered(intruder=server(), victim=server())
+    await claimed(clusters, "intruder")
+    await with_child(clusters, "victim")
+    location = await located(clusters, "victim")
+    assert (location.ref, location.held_by, location.transfers, location.other_names) == (ref("victim"), "", (), ())
 
 
-async def located(known: Known, cluster: str, order: ObservedOrder = SEEN) -> OrderRef:
-    return await names_of(known).locate_children(ref(cluster), order, None, transfer_claim=True)
+@clock.virtual
+async def test_no_claim_is_taken_over_while_a_previous_name_is_registered_and_unreachable():
+    clusters = Registered(old=server(), restored=server()).renamed("restored", "old")
+    await claimed(clusters, "old")
+    with down(clusters.targets["old"]), pytest.raises(ClusterUnreachable, match="delete the Secret that registers old"):
+        await located(clusters, "restored")
 
 
-async def test_order_takes_over_children_made_under_a_former_name_of_its_cluster() -> None:
-    known = Known({"renamed": Held({"reporting": "u1"})})
-    known.claimed(ref("edge-1"))
-    found = await located(known, "renamed")
-    assert manifests.marks(found) == manifests.marks(ref("edge-1"))
-    assert found.workflow_id == ref("renamed").workflow_id
-    # The order holds the claim under its new name. The claim still records the children's name.
-    assert known.management.objects[LEASE.plural, CLAIM]["spec"]["holderIdentity"] == ref("renamed").workflow_id
-    assert await located(known, "renamed") == found
-    assert len(known.management.patches) == 1
-    known.clusters = {"edge-1": known.clusters["renamed"]}
-    assert await located(known, "edge-1") == ref("edge-1")
+@clock.virtual
+async def test_claim_of_the_management_cluster_is_never_taken_over():
+    clusters = Registered(new=server()).renamed("new", "old")
+    await claimed(clusters, "")
+    location = await located(clusters, "new")
+    assert (location.ref, location.transfers) == (ref("new"), ())
 
 
-async def test_paused_order_does_not_take_over_the_claim_of_a_former_cluster_name() -> None:
-    known = Known({"renamed": Held({"reporting": "u1"})})
-    known.claimed(ref("edge-1"))
-    activities = SimpleNamespace(_cluster_names=names_of(known))
-    paused = SimpleNamespace(order=SEEN.model_copy(update={"paused": "by a person"}), plane=None)
-    assert (await OrderActivities._locate_children(activities, ref("renamed"), paused)).made_on == "edge-1"
-    assert known.management.patches == []
-
-
-async def test_children_of_a_same_named_order_on_another_cluster_are_not_taken_over() -> None:
-    known = Known({"edge-1": Held({"reporting": "u2"}), "edge-2": Held({"reporting": "u1"})})
-    known.claimed(ref("edge-1"))
-    assert await located(known, "edge-2") == ref("edge-2")
-    del known.clusters["edge-1"]
-    # Its cluster is gone, but this order never had a project.
-    assert await located(known, "edge-2", SEEN.model_copy(update={"status": {}})) == ref("edge-2")
-    assert known.management.patches == []
-
-
-async def test_no_claim_is_taken_over_while_the_other_cluster_is_unreachable() -> None:
-    """It may be the same one, restored elsewhere under the same uids."""
-    dead = Held()
-    dead.down = True
-    known = Known({"edge-1": dead, "restored": Held({"reporting": "u1"})})
-    known.claimed(ref("edge-1"))
-    with pytest.raises(ClaimOwnerUnreachable, match="delete the Secret that registers edge-1"):
-        await located(known, "restored")
-    assert known.management.patches == []
-
-
-async def test_a_claim_of_the_management_cluster_is_never_taken_over() -> None:
-    known = Known({"edge-1": Held({"reporting": "u1"})})
-    known.claimed(ref(""))
-    assert await located(known, "edge-1") == ref("edge-1")
-    assert known.management.patches == []
-
-
-@pytest.mark.parametrize(("revoked", "holds"), [("edge-1", True), ("renamed", True), ("other", False), ("", False)])
-async def test_a_lockout_holds_under_every_name_of_its_cluster_also_for_a_new_order(revoked: str, holds: bool) -> None:
-    known: Any = Known({"renamed": Held({"reporting": "u1", "new": "u3"}), "other": Held({"reporting": "u2"})})
-    known.claimed(ref("edge-1"))
-    claim = known.management.objects[LEASE.plural, CLAIM]
-    known.management = FakeApiServer()
-    now = datetime.now(UTC)
-    lockout = Lockout(plane_namespace="openstack", namespace="team-a", cluster=revoked, since=now, requested=now)
-    await known.management.create(LEASE, lockout.lease())
-    meta = {"name": CLAIM, "namespace": "openstack", "labels": claim["metadata"]["labels"]}
-    await known.management.create(LEASE, {**claim, "metadata": meta})
-    lockouts = LockoutReader(known, names_of(known))
-    plane = ControlPlane.model_validate({"metadata": {"name": "cp", "namespace": "openstack"}})
-
-    paused = SEEN.model_copy(update={"paused": "by its annotation"})
-    assert bool(await lockouts.read(ref("renamed"), paused, plane)) is holds
-    new = ref("renamed").model_copy(update={"name": "new"})
-    assert bool(await lockouts.read(new, ObservedOrder(uid="u3", plane_key="openstack/cp"), plane)) is holds
+@pytest.mark.parametrize("evidence", ["previousNames", "a claim that an earlier release has transferred"])
+@pytest.mark.parametrize(("revoked", "applies"), [("old", True), ("new", True), ("copy", False), ("", False)])
+@clock.virtual
+async def test_lockout_applies_under_every_name_of_its_cluster_and_reading_it_writes_nothing(
+    evidence, revoked, applies
+):
+    clusters = Registered(copy=server(), new=server())
+    if evidence == "previousNames":
+        await claimed(clusters.renamed("new", "old"), "old")
+    else:
+        await claimed(clusters, "new", labelled="old")
+    await clusters.management.create(LEASE, lockout(revoked).lease())
+    before = clusters.management.version
+    names = ClusterNames(clusters, REGISTRY)
+    for name in (order().name, "a-new-order"):
+        assert bool(await LockoutReader(clusters, names).read(order(name, cluster="new"), SEEN, PLANE)) is applies
+    if revoked:
+        expected = {"old", "new"} if applies else {revoked}
+        assert await names.of_namespace("openstack", "team-a", revoked) == expected
+    assert clusters.management.version == before

@@ -31,7 +31,7 @@ WRITES = sorted(name for name, _ in inspect.getmembers(Writer, inspect.iscorouti
 
 # These modules are no steps. They write the order's finalizer and status, a renamed cluster's claim, and a lockout's
 # report, each bound to the uid or version that they have read.
-SHARED_ACTIVITIES = {"orders/activities.py", "orders/cluster_names.py", "lockout/activity.py"}
+SHARED_ACTIVITIES = {"orders/activities.py", "orders/locating.py", "lockout/activity.py"}
 
 
 def modules_with(matches: Callable[[ast.AST, set[str]], bool]) -> set[str]:
@@ -66,7 +66,13 @@ def test_steps_do_not_import_the_clients_that_can_write() -> None:
     def imports_client(node: ast.AST, _imported: set[str]) -> bool:
         return isinstance(node, ast.alias) and node.name in ("Cluster", "Clusters", "Session", "OpenStack")
 
-    readers = {"orders/admission.py", "orders/lockouts.py", "orders/planes.py"}
+    readers = {
+        "orders/admission.py",
+        "orders/cluster_names.py",
+        "orders/lockouts.py",
+        "orders/planes.py",
+        "orders/validation.py",
+    }
     assert modules_with(imports_client) <= SHARED_ACTIVITIES | readers | {"projection/writer.py", "step/runner.py"}
 
 

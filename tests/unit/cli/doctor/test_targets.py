@@ -7,9 +7,13 @@ import base64
 import pytest
 
 from activities.clients.errors import ClusterError
+from activities.clients.kube import clusters as registrations
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.steps import admission
+from worker.cli.cluster.orders import OrderList, order_of
 from worker.cli.doctor.check import CheckState
 from worker.cli.doctor.installation import targets
+from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.registry import REGISTRY
 
 
@@ -44,14 +48,17 @@ class Registered:
 
     def __init__(self, target, namespaces):
         self.management = FakeApiServer()
-        self.target = target
+        self.server = target
         self.namespaces = namespaces
 
     async def registered(self):
-        return [self.target.name]
+        return [self.server.name]
 
     async def get(self, _name):
-        return self.target
+        return self.server
+
+    async def target(self, name):
+        return registrations.Target(name)
 
     async def registration(self, _name):
         return {"data": {"namespaces": base64.b64encode(self.namespaces.encode()).decode()}}
@@ -81,3 +88,35 @@ async def test_only_an_older_chart_gets_a_warning_about_deleting_namespaces():
     (check,) = await problems("live", is_older=True)
     assert check.state is CheckState.WARN
     assert "upgrade the chart" in check.remedy
+
+
+@pytest.mark.parametrize(
+    ("has_evidence", "kept", "words"),
+    [(True, ["old"], "new and old are the same cluster"), (False, ["new", "old"], "seem to be the same cluster")],
+)
+async def test_orders_with_one_uid_are_duplicates_only_with_evidence(has_evidence, kept, words):
+    server = FakeApiServer()
+    clusters = admission.Registered(old=server, new=server if has_evidence else FakeApiServer())
+    raw = {"metadata": {"name": "app", "namespace": "team-a", "uid": "same"}, "spec": {}}
+    listed = OrderList(
+        orders=tuple(order_of(KEYSTONE_PROJECT, name, raw) for name in ("new", "old")), unread=(), answered=True
+    )
+    remaining, (check,) = await targets.deduplicate_orders(clusters, REGISTRY, listed)
+    assert [order.cluster for order in remaining.orders] == kept
+    assert words in check.text
+    assert "previousNames" in check.remedy
+
+
+@pytest.mark.parametrize(
+    ("previous", "expected"),
+    [
+        ({"a": "gone"}, []),
+        ({"a": "b,gone", "b": "gone"}, ["b is still registered, although a lists it under previousNames"]),
+        ({"a": "gone", "b": "gone"}, ["a and b both list gone under previousNames, so neither inherits from it"]),
+    ],
+)
+async def test_previous_name_that_is_registered_or_listed_twice_is_reported(previous, expected):
+    clusters = admission.Registered(a=FakeApiServer(), b=FakeApiServer())
+    for name, names in previous.items():
+        clusters.renamed(name, names)
+    assert [check.text for check in await targets._check_previous_names(clusters, ["a", "b"])] == expected

@@ -130,12 +130,12 @@ def test_managed_child_does_not_become_an_import() -> None:
         assert (decision.verdict.reason, decision.writes) == ("ProjectError", ())
 
 
-def test_order_claims_only_a_project_that_it_has_created() -> None:
+def test_order_claims_the_name_of_a_project_unless_it_is_an_existing_one() -> None:
     status = {"projectID": ID, "projectName": ORDER.name, "domainName": "Default"}
     claim = manifests.claim(PLANE, ORDER.name)
     assert manifests.reported_claim(ORDER, inputs(status=status).order, PLANE) == claim
     assert manifests.reported_claim(ORDER, inputs(status=status, existing=True).order, PLANE) != claim
-    assert not manifests.reported_claim(ORDER, inputs().order, PLANE)
+    assert manifests.reported_claim(ORDER, inputs().order, PLANE) == claim
 
 
 def test_imported_project_is_detached_before_anything_else() -> None:

@@ -127,9 +127,9 @@ def test_credential_is_delivered_only_from_the_orders_own_source_and_after_its_b
         assert [write.key for write in backup.decide_delivery(delivery, seen(source, pushed)).writes] == expected
 
 
-def test_user_order_holds_a_claim_only_once_it_has_a_user() -> None:
+def test_claim_of_a_user_order_does_not_depend_on_its_status() -> None:
     assert user.reported_claim(ORDER, inputs(status={"userID": ID}).order, PLANE)
-    assert not user.reported_claim(ORDER, inputs().order, PLANE)
+    assert user.reported_claim(ORDER, inputs().order, PLANE) == user.claim(PLANE, ORDER.name)
 
 
 def test_lockout_applies_to_its_namespace_until_this_request_is_undone() -> None:

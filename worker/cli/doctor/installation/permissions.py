@@ -32,7 +32,6 @@ _KEYSTONE = "c5c3-operator-keystone"
 """The role of deploy/rbac/target.yaml that is needed beside a Keystone alone."""
 _SELF = Kind("authorization.k8s.io", "v1", "selfsubjectaccessreviews", "SelfSubjectAccessReview")
 _SUBJECT = Kind("authorization.k8s.io", "v1", "subjectaccessreviews", "SubjectAccessReview")
-_WHO = Kind("authentication.k8s.io", "v1", "selfsubjectreviews", "SelfSubjectReview")
 
 
 @dataclass(frozen=True)
@@ -95,12 +94,6 @@ def _permissions_in_roles(objects: Iterable[Any]) -> Iterator[Permission]:
         for rule in role.get("rules") or ():
             for group, resource, verb in product(rule["apiGroups"], rule["resources"], rule["verbs"]):
                 yield Permission(group, resource, verb, namespace)
-
-
-async def caller(cluster: Cluster) -> str:
-    """Returns the user name under which the command is logged in to this cluster."""
-    answer = await cluster.create(_WHO, {"metadata": {}})
-    return str(answer["status"]["userInfo"]["username"])
 
 
 async def checks(cluster: Cluster, settings: CommandLineSettings, account: str, caller_name: str) -> list[Check]:

@@ -7,15 +7,18 @@ have other network access than the caller, so the watcher lists the clusters tha
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import combinations
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
+from activities.orders.cluster_names import ClusterNames
 from worker.cli.cluster import orders
-from worker.cli.cluster.orders import OrderList
+from worker.cli.cluster.orders import Order, OrderList
 from worker.cli.cluster.reads import in_batches, list_control_planes
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, catch_check_errors, fail, ok, warn
@@ -46,26 +49,86 @@ async def checks(clusters: Clusters, registry: DeclaredKinds, installation: Inst
             for name in names
         )
     )
-    return [check for result in results for check in result]
+    previous_names = await catch_check_errors(AREA, _check_previous_names(clusters, names))
+    return [*(check for result in results for check in result), *previous_names]
 
 
-def deduplicate_orders(order_list: OrderList, names: Sequence[str]) -> tuple[OrderList, list[Check]]:
+async def deduplicate_orders(
+    clusters: Clusters, registry: DeclaredKinds, order_list: OrderList
+) -> tuple[OrderList, list[Check]]:
     """Removes duplicate orders of clusters that are registered twice, and reports those clusters.
 
-    names  the registered clusters, oldest first; an order is served under the oldest name
+    Without evidence, orders with the same UID all stay in the list, because one may be another tenant's copy.
     """
-    served = orders.orders_by_uid(order_list.orders, names)
-    originals = tuple(order for order in order_list.orders if order is served[order.uid])
-    copies = [order for order in order_list.orders if order is not served[order.uid]]
+    cluster_names = ClusterNames(clusters, registry)
+    by_uid = defaultdict[tuple[str, str, str], list[Order]](list)
+    for order in order_list.orders:
+        if order.ref.cluster:
+            by_uid[order.kind, order.ref.key, order.uid].append(order)
+    copies = set()
+    checks: dict[frozenset[str], Check] = {}
+    for same_uid in (listed for listed in by_uid.values() if len(listed) > 1):
+        served = []
+        for order in same_uid:
+            older = (await cluster_names.names(order.ref, order.uid))[0]
+            if older == order.cluster:
+                served.append(order)
+            else:
+                copies.add(order.ref)
+                checks[frozenset({older, order.cluster})] = _report_registered_twice(order.cluster, older)
+        for one, other in combinations(served, 2):
+            checks.setdefault(frozenset({one.cluster, other.cluster}), _report_same_uid(one, other))
+    originals = tuple(order for order in order_list.orders if order.ref not in copies)
+    return order_list.model_copy(update={"orders": originals}), list(checks.values())
+
+
+def _report_registered_twice(name: str, older: str) -> Check:
+    text = f"{name} and {older} are the same cluster; its orders are reconciled under the name {older}"
+    remedy = (
+        "keep the name that the namespace assignments use, check that its registration covers all namespaces, add the"
+        " other name to its key previousNames, and then delete the Secret that registers the other name"
+    )
+    return fail(AREA, text, remedy)
+
+
+def _report_same_uid(one: Order, other: Order) -> Check:
+    first, second = sorted((one.cluster, other.cluster))
+    text = (
+        f"{first} and {second} seem to be the same cluster, because both have {one.kind} {one.ref.key} with the same"
+        " UID, but their registrations do not prove it"
+    )
+    remedy = (
+        "check in your own records whether they are one cluster. If so, add one name to the key previousNames of the"
+        " Secret that you keep, and then delete the other Secret. If not, leave both Secrets unchanged, because"
+        " previousNames would give one cluster the other's data, and ask the clusters' administrators about the copy"
+    )
+    return fail(AREA, text, remedy)
+
+
+async def _check_previous_names(clusters: Clusters, names: Sequence[str]) -> list[Check]:
+    """Reports each previous name that is still registered, or that different clusters list."""
+    targets = []
+    for name in names:
+        with suppress(UnregisteredCluster):
+            targets.append(await clusters.target(name))
     checks = []
-    for name, older in dict.fromkeys((order.cluster, served[order.uid].cluster) for order in copies):
-        text = f"{name} and {older} are the same cluster; its orders are reconciled under the name {older}"
-        remedy = (
-            "keep the name that the namespace assignments use, check that its registration covers all namespaces, and"
-            " delete the Secret that registers the other name"
-        )
-        checks.append(fail(AREA, text, remedy))
-    return order_list.model_copy(update={"orders": originals}), checks
+    for target in targets:
+        for previous in sorted(target.previous_names.intersection(names)):
+            text = f"{previous} is still registered, although {target.name} lists it under previousNames"
+            remedy = (
+                f"if they are the same cluster, finish the rename by deleting the Secret that registers {previous}."
+                f" If not, first remove {previous} from previousNames, because each can get the other's resources"
+            )
+            checks.append(warn(AREA, text, remedy))
+    for one, other in combinations(targets, 2):
+        overlap = one.namespaces is None or any(map(other.covers, one.namespaces))
+        if not overlap or one.is_declared_same(other) or one.has_same_server(other):
+            continue
+        for previous in sorted(one.previous_names & other.previous_names):
+            text = f"{one.name} and {other.name} both list {previous} under previousNames, so neither inherits from it"
+            remedy = f"remove {previous} from the registration Secret of the cluster that never had this name"
+            checks.append(fail(AREA, text, remedy))
+    return checks
 
 
 async def _check_cluster(
@@ -74,7 +137,7 @@ async def _check_cluster(
     try:
         cluster = await clusters.get(name)
         served = await orders.registered_namespaces(clusters, name)
-        caller = await permissions.caller(cluster)
+        caller = await cluster.user_name()
     except (UnregisteredCluster, BadKubeconfig) as error:
         return [fail(AREA, f"{name} cannot be used: {error}", "correct the Secret that registers the cluster")]
     except ClusterError as error:
