@@ -91,7 +91,8 @@ async def test_copied_uid_and_edited_plane_reference_hide_no_order(story):
 
     await write(story, first, {"spec": {"controlPlaneRef": {"namespace": "elsewhere"}}})
     await write(story, second, {"spec": {"controlPlaneRef": {"name": "missing"}}})
-    assert await story.problems() == [(Problem.CHANGED, ref.workflow_id) for ref in (first, second)]
+    findings = [(each.problem, each.text.split()[0]) for each in (await story.audit()).findings]
+    assert findings == [(Problem.LEFT_OVER, ref.workflow_id) for ref in (first, second)]
 
 
 @keystone_test

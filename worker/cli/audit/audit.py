@@ -20,12 +20,11 @@ from worker.cli.audit.inventory import Inventory, read_inventory
 from worker.cli.audit.keystone import AcceptedAccess
 from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.doctor.check import CheckState
-from worker.cli.doctor.orders import leftovers
+from worker.cli.doctor.orders import edited, leftovers
 from worker.cli.keystone import config, stored_credential
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
-from worker.cli.output.names import qualified_namespace
 from workflows.api import probed_login
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_GROUP
@@ -182,8 +181,9 @@ class _Audit:
         existing = inventory.by_labels.keys() | inventory.refs.keys()
         searched = await leftovers.search(self.clusters, self.registry, existing)
         findings = list(_find_orders_without_children(inventory, planes, self.registry))
-        findings += _find_orders_that_left_their_plane(inventory, planes)
-        for check in searched.findings:
+        # The comparisons select children by their order's plane, so they miss those of a detached order.
+        detached = await edited.detached_orders(self.clusters.management, self.registry, inventory.by_labels)
+        for check in (*searched.findings, *detached):
             if check.state is CheckState.FAIL:
                 findings.append(AuditFinding(problem=Problem.LEFT_OVER, text=check.text, remedy=check.remedy))
         return ComparisonResult(findings=findings, errors=[*searched.forbidden, *searched.failed])
@@ -271,30 +271,6 @@ def _find_orders_without_children(
                 text="the order is Ready, but has no K-ORC object",
                 remedy=f"c5c3-orders doctor, and then c5c3-orders resync {order.ref.workflow_id}",
             )
-
-
-def _find_orders_that_left_their_plane(inventory: Inventory, planes: list[ControlPlane]) -> Iterator[AuditFinding]:
-    """Reports orders on target clusters that name none of the planes beside their children.
-
-    The comparisons select children by their order's plane, so such an edit would hide them.
-    """
-    homes = {plane.namespace for plane in planes}
-    known = {plane.key: plane.namespace for plane in inventory.planes}
-    for owned in inventory.children:
-        order = owned.order or inventory.by_labels.get(owned.ref)
-        home = owned.child.metadata.namespace
-        if order is None or not order.ref.cluster or home not in homes or known.get(order.control_plane) == home:
-            continue
-        tenant = qualified_namespace(order.namespace, order.cluster)
-        yield AuditFinding(
-            problem=Problem.CHANGED,
-            order=order.ref.workflow_id,
-            text=(
-                f"the order has child objects in namespace {home}, but spec.controlPlaneRef names no ControlPlane"
-                " there, so they are neither reconciled nor audited"
-            ),
-            remedy=f"Restore the field or the ControlPlane. To end the namespace's access: c5c3-orders revoke {tenant}",
-        )
 
 
 def _print_report(console: Console, result: AuditReport) -> None:

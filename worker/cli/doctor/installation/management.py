@@ -16,7 +16,7 @@ from worker.cli.cluster.orders import Order
 from worker.cli.cluster.reads import in_batches
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, catch_check_errors, fail, ok, warn
 from worker.cli.doctor.installation import definitions, own_temporal, reinstall
-from worker.cli.doctor.orders import ready_orders, systems
+from worker.cli.doctor.orders import edited, ready_orders, systems
 from worker.cli.output.suggestions import run_command
 from worker.runtime import installation
 from workflows.api.controlplane import ControlPlane
@@ -50,6 +50,7 @@ async def checks(
     kinds = (*registry.definitions(), CONTROL_PLANE, *others)
     results = await asyncio.gather(
         catch_check_errors(AREA, check_crds(AREA, cluster, kinds, namespace, orders, settings=settings)),
+        catch_check_errors(edited.AREA, edited.checks(cluster, registry, orders)),
         catch_check_errors(AREA, _check_watcher(cluster, namespace)),
         catch_check_errors(AREA, _check_cobaltcore(cluster, settings)),
     )

@@ -10,7 +10,6 @@ from activities.clients.kube.cluster import Cluster
 from worker.cli.cluster.orders import Order
 from worker.cli.doctor.check import Check, warn
 from workflows.api.child import Child
-from workflows.api.controlplane import PLANE_TYPES
 from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY, KEYSTONE_SERVICE, KORC_SERVICE
 from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS
@@ -22,21 +21,14 @@ AREA = "orders"
 
 
 def catalog_entries(orders: Sequence[Order], *, regions: bool) -> list[Check]:
-    """Warns about entries of a reserved type, and about endpoints without a region.
+    """Warns about endpoints without a region.
 
     regions  False if K-ORC lacks the kind Region
     """
     checks = []
-    types = ServiceTypes()
     for order in orders:
-        if order.kind != KEYSTONE_CATALOG_ENTRY.kind or not order.status.get("serviceID"):
-            continue
-        type_ = order.spec["serviceType"]
-        name = order.ref.workflow_id
-        if types.get_all_types(type_)[0] in PLANE_TYPES:
-            text = f"{name} has a service of the reserved type {type_!r}, and might receive other users' tokens"
-            checks.append(warn(AREA, text, "if the order should not have this service type, delete the order"))
-        if order.ready and order.status.get("endpoints") and not regions:
+        if order.kind == KEYSTONE_CATALOG_ENTRY.kind and order.ready and order.status.get("endpoints") and not regions:
+            name = order.ref.workflow_id
             remedy = f"if you have not done so yet, run the commands that `c5c3-orders explain {name}` shows"
             checks.append(warn(AREA, f"K-ORC cannot set a region on the endpoints of {name}", remedy))
     return checks
