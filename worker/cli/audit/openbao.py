@@ -29,7 +29,8 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CLUSTER_SECRET_STORE, MARIADB_DATABASE, PUSH_SECRET, STORE_KINDS, VAULT_DYNAMIC_SECRET
 from workflows.api.openbao import ENGINE
 from workflows.children.state import command_to_recreate
-from workflows.mariadbdatabase.manifests import role_name
+from workflows.declared import ORDER_KINDS
+from workflows.reconcile.order import OrderRef
 
 _IF_OURS = "Unless it belongs to another management cluster"
 _FOLDERS = {"openstack/keystone": "service-accounts/", "openstack/rabbitmq": ""}
@@ -127,7 +128,7 @@ def _check_database_roles(
         plane = by_key.get(order.control_plane)
         if order.kind != MARIADB_DATABASE.kind or plane is None:
             continue
-        role = role_name(inventory.refs[order.ref], plane.namespace)
+        role = _role_of(inventory.refs[order.ref], plane.namespace)
         if plane.assigns(order.namespace, order.ref.cluster):
             possible_owners[role] = order
         if inventory.is_serving(order) and role not in roles:
@@ -145,6 +146,10 @@ def _check_database_roles(
             yield _report_unused_role(role, possible_owners.get(role) or possible_owners.get(main_role))
 
 
+def _role_of(ref: OrderRef, plane_namespace: str) -> str:
+    return f"order.{plane_namespace}.{ORDER_KINDS[ref.kind].marks(ref, '').prefix.removesuffix('-')}"
+
+
 def _roles_of_generators(inventory: Inventory) -> tuple[set[str], dict[str, Order]]:
     """Returns the roles whose generator has an order, and the possible order of each other generator's role.
 
@@ -156,7 +161,7 @@ def _roles_of_generators(inventory: Inventory) -> tuple[set[str], dict[str, Orde
     for owned in inventory.children:
         if owned.child.kind != VAULT_DYNAMIC_SECRET or owned.ref.kind != MARIADB_DATABASE.kind:
             continue
-        role = role_name(owned.ref, owned.child.metadata.namespace)
+        role = _role_of(owned.ref, owned.child.metadata.namespace)
         if owned.order or owned.ref in inventory.by_labels:
             used.add(role)
         elif owned.ref.cluster and (namesake := on_targets.get((owned.ref.kind, owned.ref.key))):

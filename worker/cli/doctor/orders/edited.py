@@ -58,7 +58,7 @@ async def detached_orders(
 def _report_detached(order: Order, home: str) -> Check:
     text = (
         f"{order.ref.workflow_id} has left child objects in namespace {home}, because its spec.controlPlaneRef names no"
-        " ControlPlane there. Its credentials can stay valid, even after the order is deleted"
+        " ControlPlane there. Its credentials may still be valid"
     )
     revoke = f"c5c3-orders revoke {qualified_namespace(order.namespace, order.cluster)}"
     remedy = f"restore the field or the ControlPlane. To revoke all credentials of the namespace instead: {revoke}"
