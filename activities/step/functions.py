@@ -21,7 +21,7 @@ from workflows.children.controller import ControllerPolicy
 from workflows.children.progress import LockoutProgress
 from workflows.children.removal import RemovalDecision
 from workflows.declaration.inspection import Inspector
-from workflows.declaration.steps import AccessCutoff, Rotation, Stage, Step
+from workflows.declaration.steps import AccessCutoff, Lookup, Rotation, Stage, Step
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.inspection_payloads import InspectionInput, InspectionResult
 
@@ -31,10 +31,11 @@ StageFunction = Callable[[StepContext], Awaitable[RemovalDecision]]
 RotationFunction = Callable[[StepContext, int], Awaitable[None]]
 """Requests the credential that follows this generation."""
 CutoffFunction = Callable[[StepContext, Lockout], Awaitable[LockoutProgress]]
+LookupFunction = Callable[[StepContext], Awaitable[bool]]
 ControllerFunction = Callable[[StepContext, Projection], Awaitable[None]]
 """Reads what a controller's policy needs for a removal, beyond the order's own children."""
 
-_Declaration = Step | Inspector | Stage | Rotation | AccessCutoff | ControllerPolicy
+_Declaration = Step | Inspector | Stage | Rotation | AccessCutoff | Lookup | ControllerPolicy
 _MARK = "_implements"
 
 
@@ -48,6 +49,8 @@ def implements(declaration: Stage) -> Callable[[StageFunction], StageFunction]: 
 def implements(declaration: Rotation) -> Callable[[RotationFunction], RotationFunction]: ...
 @overload
 def implements(declaration: AccessCutoff) -> Callable[[CutoffFunction], CutoffFunction]: ...
+@overload
+def implements(declaration: Lookup) -> Callable[[LookupFunction], LookupFunction]: ...
 @overload
 def implements(declaration: ControllerPolicy) -> Callable[[ControllerFunction], ControllerFunction]: ...
 def implements(declaration: _Declaration) -> Callable[[Any], Any]:
@@ -90,6 +93,8 @@ class StepFunctions:
     def __getitem__(self, declaration: Rotation) -> RotationFunction: ...
     @overload
     def __getitem__(self, declaration: AccessCutoff) -> CutoffFunction: ...
+    @overload
+    def __getitem__(self, declaration: Lookup) -> LookupFunction: ...
     @overload
     def __getitem__(self, declaration: ControllerPolicy) -> ControllerFunction: ...
     def __getitem__(self, declaration: _Declaration) -> Any:

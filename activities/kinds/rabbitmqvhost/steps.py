@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import UTC, datetime
 
+from activities.clients.errors import StepError
 from activities.delivery import stores
 from activities.delivery.backup import deliver, read_value
 from activities.delivery.rotation import request_generation
@@ -88,6 +90,21 @@ async def deliver_vhost(ctx: StepContext) -> Decision:
         return decision
     verdict = delivery.check_certificate(decision.verdict, ref, address, broker_client.cluster, tls=tls)
     return replace(decision, verdict=verdict, fields={**decision.fields, "host": address.host, "port": address.port})
+
+
+@implements(kind.HAS_VHOST)
+async def has_vhost(ctx: StepContext) -> bool:
+    """True if the broker has a vhost that the order may reclaim. Raises `StepError` if the broker does not respond."""
+    topology = Topology(ctx.children, bus.cluster_name(ctx.plane), ctx.inputs.ref)
+    try:
+        broker_client = await broker.find(ctx.management, ctx.plane.namespace, topology.cluster)
+    except BrokerLookupError:
+        # The provisioning step reports this error, and creates nothing.
+        return False
+    report = await broker_client.fetch_report(ctx, topology, Observed(now=datetime.now(UTC)))
+    if report.error:
+        raise StepError(report.error)
+    return report.tags is not None and not report.is_foreign
 
 
 @implements(kind.ROTATION)

@@ -258,6 +258,25 @@ async def test_retained_schema_passes_only_to_an_assigned_namespace_under_a_name
     assert story.mariadb.schemas["mine"].tables == 3
 
 
+@pytest.mark.parametrize("has_evidence", [True, False])
+@in_memory(Vhosts)
+async def test_retained_vhost_is_reclaimed_only_under_a_name_with_evidence(story, has_evidence):
+    (ref,) = await provisioned(story)
+    retained = (await story.world.live(ref))["status"]["vhost"]
+    await write(story, ref, {"spec": {"deletionPolicy": "Retain"}})
+    await delete(story, "old")
+    await rename(story)
+    await place(story, "new")
+    if has_evidence:
+        story.broker.up = False
+        assert "management API" in (await run(story.world.orders.admit, ref)).trouble
+        story.broker.up = True
+    else:
+        story.world.clusters.keys.clear()
+    await settle(story, "new")
+    assert ((await story.world.live(ref))["status"]["vhost"] == retained) is has_evidence
+
+
 async def registered_twice(story):
     """Adds an older registration `new` that reaches the cluster by another address. Returns the order under both."""
     (ref,) = await provisioned(story)
