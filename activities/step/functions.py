@@ -21,7 +21,7 @@ from workflows.children.controller import ControllerPolicy
 from workflows.children.progress import LockoutProgress
 from workflows.children.removal import RemovalDecision
 from workflows.declaration.inspection import Inspector
-from workflows.declaration.steps import AccessCutoff, Lookup, Rotation, Stage, Step
+from workflows.declaration.steps import AccessCutoff, Compensation, Lookup, Rotation, Stage, Step
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.inspection_payloads import InspectionInput, InspectionResult
 
@@ -44,7 +44,7 @@ def implements(declaration: Step) -> Callable[[StepFunction], StepFunction]: ...
 @overload
 def implements(declaration: Inspector) -> Callable[[InspectorFunction], InspectorFunction]: ...
 @overload
-def implements(declaration: Stage) -> Callable[[StageFunction], StageFunction]: ...
+def implements(declaration: Stage | Compensation) -> Callable[[StageFunction], StageFunction]: ...
 @overload
 def implements(declaration: Rotation) -> Callable[[RotationFunction], RotationFunction]: ...
 @overload
@@ -53,9 +53,11 @@ def implements(declaration: AccessCutoff) -> Callable[[CutoffFunction], CutoffFu
 def implements(declaration: Lookup) -> Callable[[LookupFunction], LookupFunction]: ...
 @overload
 def implements(declaration: ControllerPolicy) -> Callable[[ControllerFunction], ControllerFunction]: ...
-def implements(declaration: _Declaration) -> Callable[[Any], Any]:
+def implements(declaration: _Declaration | Compensation) -> Callable[[Any], Any]:
+    """Marks a function as the declaration's. For a compensation, the function implements its last stage."""
+
     def mark(function: Any) -> Any:
-        setattr(function, _MARK, declaration)
+        setattr(function, _MARK, declaration.stages[-1] if isinstance(declaration, Compensation) else declaration)
         return function
 
     return mark

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass
 from enum import Enum
 
-from workflows.api.kinds import Kind
+from workflows.api.kinds import SECRET, Kind
 from workflows.children.controller import PLAIN, ControllerPolicy
 from workflows.reconcile.order import OrderRef
 
@@ -34,3 +34,7 @@ class ChildDeclaration:
     controller: ControllerPolicy = PLAIN
     name: Callable[[OrderRef], str] | None = None
     optional: bool = False
+
+    @property
+    def is_delivered_secret(self) -> bool:
+        return self.resource == SECRET and self.location is ChildLocation.ORDER

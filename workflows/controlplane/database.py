@@ -84,9 +84,9 @@ def decide_certificate(plane: ControlPlane, observed: Observed) -> Decision:
 
 
 def connection_test_role(plane: ControlPlane) -> tuple[str, ReadOnlyScript]:
-    """Returns name and body of the temporary OpenBao role for the check. Its statements change nothing in MariaDB."""
+    """Returns the arguments of `query` for the check. Its statements change nothing in MariaDB."""
     role = database_engine.statement_role(plane.keystone_namespace, "DO 0")
-    return f"order.{plane.namespace}.plane-check", ReadOnlyScript(role)
+    return f"order.{plane.namespace}.plane", ReadOnlyScript(role)
 
 
 def paused_verdict() -> Verdict:

@@ -5,7 +5,7 @@ reconciliation starts again at the first compensation, because a later one is sa
 hold. It repeats them all in one activity, which is named after the compensation that waits. So a retry costs one
 activity, however many compensations have finished.
 
-Each activity receives the outcome of the previous one and adds to it. Only its `facts` outlast a reconciliation.
+Each activity receives the outcome of the previous one and adds to it.
 
 Temporal replays this module, so an edit can break running workflows. See `workflows.api.replay`.
 """
@@ -43,7 +43,7 @@ class Compensations:
     ) -> RemovalOutcome:
         """Calls `compensate`, and returns what the deletion still waits for."""
         self._inputs = inputs
-        self._outcome = RemovalOutcome(facts=self._outcome.facts)
+        self._outcome = RemovalOutcome()
         with suppress(_Blocked):
             if self._started:
                 await self._run_activity(self.waits_in or self._started[-1], tuple(self._started))

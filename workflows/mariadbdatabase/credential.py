@@ -16,6 +16,7 @@ from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.children.state import ChildState, Phase, decide_against_manifest, ready_detail
 from workflows.mariadbdatabase import manifests, reasons, schema
 from workflows.mariadbdatabase.delivery import LOGIN_KEYS, OPEN_CONNECTIONS
+from workflows.mariadbdatabase.identifiers import SchemaKey
 from workflows.mariadbdatabase.manifests import (
     CONNECTIONS_LEFT,
     CONNECTIONS_REMARK,
@@ -62,7 +63,7 @@ class ServerReport:
     """
 
     dropped_user: str = ""
-    lost_key: str = ""
+    lost_key: SchemaKey | None = None
     connections_left: str = ""
     lost_at: datetime | None = None
 
@@ -256,11 +257,11 @@ def _describe_loss(lost_at: datetime) -> str:
     )
 
 
-def _describe_missing_owner_comment(order: DatabaseOrder, key: str) -> str:
+def _describe_missing_owner_comment(order: DatabaseOrder, key: SchemaKey) -> str:
     return (
         "The schema is missing the comment that identifies its owner, for example after a DROP DATABASE. As a result,"
         " deletionPolicy Delete would keep its data, and a recreated order could not reclaim it. Run this statement"
-        f" with the delivered credential, then resync the order: {schema.set_owner_statement(order.schema_name, key)}."
+        f" with the delivered credential, then resync the order: {schema.set_owner_statement(order.sql_name, key)}."
     )
 
 

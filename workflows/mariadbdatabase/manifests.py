@@ -22,10 +22,11 @@ from workflows.api.kinds import (
 )
 from workflows.api.meta import Model
 from workflows.api.openbao import CLIENT, OpenBaoAddress, creds_path
-from workflows.api.orders.mariadbdatabase import DELETE, MariaDBDatabaseSpec, MariaDBDatabaseStatus
+from workflows.api.orders.mariadbdatabase import DELETE, MariaDBDatabaseSpec
 from workflows.delivery.database_engine import Role
 from workflows.delivery.secret import delivered_secret, marks_with_delivered_secret
 from workflows.mariadbdatabase import schema, users
+from workflows.mariadbdatabase.identifiers import SchemaName
 from workflows.reconcile.inherited import InheritedMetadata
 from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
 from workflows.reconcile.order import OrderRef
@@ -40,8 +41,11 @@ ACCOUNT = "order-db-creds"
 SCHEMA_KEY = "c5c3.io/schema-key"
 """Label of a schema's claim: the key that marks the schema on the server (see `schema`).
 
-The key is the uid of the first order that had the schema. Claims of earlier releases are valid without the label.
+The key is a random UUID. Claims of earlier releases have their creator's uid as the key, or have no key.
 """
+
+SCHEMA_CREATOR = "c5c3.io/schema-creator"
+"""Label of a schema's claim: the uid of the order that created the claim."""
 
 SCHEMA_LOST = "c5c3.io/schema-lost"
 """Annotation of a schema's claim: `<uid of the order>/<time>` at which the order found the schema dropped."""
@@ -79,7 +83,7 @@ Body = dict[str, Any]
 class DatabaseOrder(Model):
     """Holds all that the manifests depend on: the order, its plane, and OpenBao's address (`bao`).
 
-    new       the order has had no role in OpenBao yet, or has no children, so nothing proves that it owns the schema
+    new       the order has reported no OpenBao role yet, or no child shows that it has used the schema
     refresh   the order's annotation that requests a new credential
     replaces  the name of the delivered credential, if its replacement is requested
     revokes   the time at which that credential was issued, if it and all older ones are to end at once
@@ -103,13 +107,18 @@ class DatabaseOrder(Model):
         return self.spec.effective_name(self.ref.name)
 
     @property
+    def sql_name(self) -> SchemaName:
+        """The schema's name for SQL. Raises ValueError unless the order has passed `check_server_and_name`."""
+        return SchemaName(self.schema_name)
+
+    @property
     def mariadb(self) -> str:
         """Returns the name of the plane's MariaDB. The gates refuse a plane without one."""
         return self.plane.database.cluster_ref.name if self.plane.database else ""
 
     @property
     def role(self) -> Role:
-        return users.role(self.schema_name, self.plane.keystone_namespace, self.connection_limit)
+        return users.role(self.sql_name, self.plane.keystone_namespace, self.connection_limit)
 
     @property
     def role_name(self) -> str:
@@ -163,6 +172,14 @@ def schema_of(spec: Mapping[str, Any], name: str) -> str:
     return spec.get("name") or name
 
 
+def declared_schema(database: Child) -> SchemaName | None:
+    return SchemaName.parse(schema_of(database.spec, database.metadata.name))
+
+
+def mariadb_of(database: Child) -> str:
+    return str((database.spec.get("mariaDbRef") or {}).get("name", ""))
+
+
 def schema_label(schema_name: str) -> dict[str, str]:
     return {SCHEMA_HASH: hashlib.sha256(schema_name.encode()).hexdigest()[:16]}
 
@@ -177,9 +194,9 @@ def claim(order: DatabaseOrder) -> str:
     return claim_of(plane.key, plane.keystone_cluster, plane.keystone_namespace, order.mariadb, order.schema_name)
 
 
-def reported_claim(ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> str:
-    """Returns the name of the Lease that claims the order's schema. It is empty until the order's status has a role."""
-    if plane is None or not MariaDBDatabaseStatus.read(order.status).role_name:
+def wanted_claim(ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> str:
+    """Returns the name of the Lease that claims the schema in the order's spec."""
+    if plane is None:
         return ""
     return claim(
         DatabaseOrder(ref=ref, uid=order.uid, spec=MariaDBDatabaseSpec.model_validate(order.spec), plane=plane)

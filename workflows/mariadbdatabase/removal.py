@@ -9,14 +9,14 @@ schema without a key, from CobaltCore, is left to mariadb-operator.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
-from workflows.api.meta import Model, find_condition
+from workflows.api.meta import find_condition
 from workflows.api.openbao import CLIENT, creds_path
 from workflows.api.orders.mariadbdatabase import RETAIN, MariaDBDatabaseSpec
 from workflows.children.controller import RetryingControllerPolicy
@@ -25,6 +25,7 @@ from workflows.children.removal import RemovalDecision, decide_removal
 from workflows.delivery.removal import EXTERNAL_SECRETS
 from workflows.delivery.secret import DELIVERED_SECRET
 from workflows.mariadbdatabase import manifests, users
+from workflows.mariadbdatabase.identifiers import SchemaKey
 from workflows.reconcile.decision import Write, patch
 from workflows.reconcile.observed import Observed, reference_to
 from workflows.reconcile.order import OrderRef
@@ -59,28 +60,37 @@ class SchemaDisposition(Enum):
         return self in (SchemaDisposition.DROP, SchemaDisposition.DROP_IF_EMPTY)
 
 
-class SchemaClaim(Model):
+@dataclass(frozen=True, kw_only=True)
+class SchemaClaim:
     """The Lease that claims a schema's name.
 
     holder    the order's workflow id, which a re-created order of the same name has too
-    key       the schema's comment on the server: the uid of the order that made the claim. Older claims have none
+    key       the schema's comment on the server. Older claims have none
+    creator   the uid of the order that created the claim
     retained  a deleted order has left it behind on purpose
     lost_at   when the order that reads the claim found the schema dropped
     """
 
     holder: str
-    key: str = ""
+    key: SchemaKey | None = None
+    creator: str = ""
     retained: bool = False
     lost_at: datetime | None = None
 
 
-def decide_schema_disposition(ref: OrderRef, order: ObservedOrder, claim: SchemaClaim | None) -> SchemaDisposition:
-    """Decides whether the schema of a deleted order is dropped, and by whom."""
+def decide_schema_disposition(
+    ref: OrderRef, order: ObservedOrder, claim: SchemaClaim | None, *, had_children: bool, is_edited: bool = False
+) -> SchemaDisposition:
+    """Decides whether the schema of a deleted order is dropped, and by whom.
+
+    had_children  the order had a Database or a generator when it was deleted
+    is_edited     the spec names another schema than those children, so its policy is not about this schema
+    """
     retain = MariaDBDatabaseSpec.model_validate(order.spec).effective_policy == RETAIN
-    # An order without an OpenBao role has never received a credential for the schema.
-    was_served = bool(order.status.get("roleName"))
-    if retain and was_served:
+    if had_children and (retain or is_edited):
         return SchemaDisposition.KEPT
+    # The status proves nothing, but can prevent a drop: without a role there, the children may be an earlier order's.
+    was_served = had_children and bool(order.status.get("roleName"))
     if claim is None:
         # A provisioned order without a claim was taken over from CobaltCore, so its schema has no ownership key.
         return SchemaDisposition.UNKEYED if was_served else SchemaDisposition.RELEASED
@@ -88,8 +98,7 @@ def decide_schema_disposition(ref: OrderRef, order: ObservedOrder, claim: Schema
         return SchemaDisposition.RELEASED
 
     # Detect a schema that belongs to an earlier order with the same name, and that this order has never used.
-    is_earlier_orders = not was_served and claim.key != order.uid
-    if is_earlier_orders and (retain or claim.retained):
+    if not was_served and (claim.retained or (retain and claim.creator != order.uid)):
         return SchemaDisposition.KEPT
     if not claim.key:
         return SchemaDisposition.UNKEYED
@@ -170,10 +179,10 @@ def describe_missing_certificate(plane_namespace: str) -> str:
     )
 
 
-def describe_users_without_lease(schema_name: str, delivered_user: bytes) -> str:
+def describe_users_without_lease(db_users: users.DatabaseUsers) -> str:
     return (
         "database users to be locked manually, because OpenBao has no lease for them."
-        f" {users.describe_lock(schema_name, delivered_user)}"
+        f" {users.describe_lock(db_users.schema, db_users.delivered_user)}"
     )
 
 

@@ -1,4 +1,4 @@
-"""Validates schema names, and builds the SQL scripts that create, check and drop a schema.
+"""Builds the SQL scripts that create, check and drop a schema.
 
 The worker has no connection to MariaDB, so it runs SQL through OpenBao. A *script* is an OpenBao database role whose
 creation statements contain that SQL and create no user. Reading a credential from the OpenBao role runs the statements,
@@ -7,19 +7,15 @@ returns False.
 
 An order marks its schema by storing a *key* as the schema's comment. A schema with another comment is *foreign*.
 
-The only user input in the statements is the schema's name, which has been validated as an identifier.
+The only variable text in the statements is a `SchemaName` or a `SchemaKey`.
 """
 
 from __future__ import annotations
 
-import re
-
 from workflows.api.openbao import ReadOnlyScript
 from workflows.delivery.database_engine import Role, fail_if_any, statement_role
 from workflows.mariadbdatabase import users
-
-_IDENTIFIER = re.compile("[A-Za-z0-9_]{1,64}")
-_RESERVED = frozenset({"mysql", "information_schema", "performance_schema", "sys"})
+from workflows.mariadbdatabase.identifiers import SchemaKey, SchemaName
 
 HELD = 1205
 """MariaDB's error "Lock wait timeout exceeded". A drop raises it if a session has an open transaction in the schema."""
@@ -29,16 +25,7 @@ COLLATION = "utf8mb4_unicode_520_ci"
 """The collation of the schemas that mariadb-operator creates. No server has it by default."""
 
 
-def is_identifier(schema: str) -> bool:
-    return _IDENTIFIER.fullmatch(schema) is not None
-
-
-def is_reserved(schema: str) -> bool:
-    """True for the server's own schemas. Case is ignored, because MariaDB folds names on some systems."""
-    return schema.lower() in _RESERVED
-
-
-def create_script(schema: str, key: str, keystone_namespace: str, *, is_new: bool = False) -> Role:
+def create_script(schema: SchemaName, key: SchemaKey, keystone_namespace: str, *, is_new: bool = False) -> Role:
     """Returns a script that creates the schema with `key` as its comment, and fails if the schema is foreign.
 
     is_new  first remove the connections and locked users of an earlier schema, because MariaDB keeps their privileges
@@ -55,7 +42,7 @@ def create_script(schema: str, key: str, keystone_namespace: str, *, is_new: boo
     return statement_role(keystone_namespace, *before, create, check)
 
 
-def drop_script(schema: str, key: str, keystone_namespace: str, *, with_data: bool) -> Role:
+def drop_script(schema: SchemaName, key: SchemaKey, keystone_namespace: str, *, with_data: bool) -> Role:
     """Returns a script that drops the schema if its comment is `key`.
 
     It fails with `TAKEN` if the schema is foreign, or has tables and `with_data` is False.
@@ -67,12 +54,12 @@ def drop_script(schema: str, key: str, keystone_namespace: str, *, with_data: bo
     return statement_role(keystone_namespace, *checks, users.stop_events(schema), _drop_statement(schema))
 
 
-def check_not_foreign_script(schema: str, key: str, keystone_namespace: str) -> ReadOnlyScript:
+def check_not_foreign_script(schema: SchemaName, key: SchemaKey, keystone_namespace: str) -> ReadOnlyScript:
     """Returns a read-only script that fails if the schema is foreign. A missing schema passes."""
     return ReadOnlyScript(statement_role(keystone_namespace, _fail_if_foreign(schema, key)))
 
 
-def check_owned_script(schema: str, key: str, keystone_namespace: str) -> ReadOnlyScript:
+def check_owned_script(schema: SchemaName, key: SchemaKey, keystone_namespace: str) -> ReadOnlyScript:
     """Returns a read-only script that fails if the schema is foreign or missing."""
     marked = f"SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}' AND SCHEMA_COMMENT='{key}'"
     return ReadOnlyScript(
@@ -80,7 +67,7 @@ def check_owned_script(schema: str, key: str, keystone_namespace: str) -> ReadOn
     )
 
 
-def check_exists_script(schema: str, keystone_namespace: str) -> ReadOnlyScript:
+def check_exists_script(schema: SchemaName, keystone_namespace: str) -> ReadOnlyScript:
     """Returns a read-only script that fails if the schema is missing. A foreign schema passes."""
     named = f"SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}'"
     return ReadOnlyScript(
@@ -88,7 +75,7 @@ def check_exists_script(schema: str, keystone_namespace: str) -> ReadOnlyScript:
     )
 
 
-def drop_recreated_script(schema: str, keystone_namespace: str) -> Role:
+def drop_recreated_script(schema: SchemaName, keystone_namespace: str) -> Role:
     """Returns a script that drops the schema if mariadb-operator has recreated it and it is still empty.
 
     The operator recreates a manually dropped schema after some time, with `COLLATION` and without a comment.
@@ -97,12 +84,12 @@ def drop_recreated_script(schema: str, keystone_namespace: str) -> Role:
     return statement_role(keystone_namespace, check, _drop_statement(schema))
 
 
-def check_recreated_script(schema: str, keystone_namespace: str) -> ReadOnlyScript:
+def check_recreated_script(schema: SchemaName, keystone_namespace: str) -> ReadOnlyScript:
     """Returns a read-only script that fails if the schema exists and mariadb-operator did not create it."""
     return ReadOnlyScript(statement_role(keystone_namespace, fail_if_any(_select_if_made_by_hand(schema))))
 
 
-def cleanup_script(schema: str, keystone_namespace: str) -> Role:
+def cleanup_script(schema: SchemaName, keystone_namespace: str) -> Role:
     """Returns a script that cleans up after a dropped schema: it closes its connections and drops its locked users.
 
     Otherwise they would have access to the next schema of that name. The script does nothing if the schema exists.
@@ -110,17 +97,17 @@ def cleanup_script(schema: str, keystone_namespace: str) -> Role:
     return statement_role(keystone_namespace, users.clean_up_dropped_schema_sql(schema))
 
 
-def set_owner_statement(schema: str, key: str) -> str:
+def set_owner_statement(schema: SchemaName, key: SchemaKey) -> str:
     """Returns the SQL statement with which an administrator assigns the schema to the order that has this key."""
     return f"ALTER DATABASE `{schema}` COMMENT '{key}'"
 
 
-def _fail_if_foreign(schema: str, key: str) -> str:
+def _fail_if_foreign(schema: SchemaName, key: SchemaKey) -> str:
     of_others = f"SCHEMA_NAME='{schema}' AND SCHEMA_COMMENT<>'{key}'"
     return fail_if_any(f"SELECT 1 FROM information_schema.SCHEMATA WHERE {of_others}")
 
 
-def _drop_statement(schema: str) -> str:
+def _drop_statement(schema: SchemaName) -> str:
     """Returns the DROP. It waits only a second for a lock, because OpenBao issues no credential meanwhile.
 
     A prepared XA transaction holds only the locks of InnoDB, which has a time limit of its own.
@@ -128,11 +115,11 @@ def _drop_statement(schema: str) -> str:
     return f"SET STATEMENT lock_wait_timeout=1, innodb_lock_wait_timeout=1 FOR DROP DATABASE IF EXISTS `{schema}`"
 
 
-def _select_tables(schema: str) -> str:
+def _select_tables(schema: SchemaName) -> str:
     return f"SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA='{schema}'"
 
 
-def _select_if_made_by_hand(schema: str) -> str:
+def _select_if_made_by_hand(schema: SchemaName) -> str:
     """Returns a query that finds the schema if its comment or collation is not what mariadb-operator gives it."""
     differs = f"SCHEMA_NAME='{schema}' AND (SCHEMA_COMMENT<>'' OR DEFAULT_COLLATION_NAME<>'{COLLATION}')"
     return f"SELECT 1 FROM information_schema.SCHEMATA WHERE {differs}"

@@ -53,11 +53,6 @@ class SchemaState:
     def waits_for_children(self) -> bool:
         return self.progress is SchemaProgress.CHILDREN_LEFT and not self.plane_is_gone
 
-    @property
-    def depends_on_users(self) -> bool:
-        """True if `has_unrevoked_users` can change the decision, so that it is worth a request."""
-        return self.disposition is SchemaDisposition.UNKEYED and not self.waits_for_children
-
 
 def decide_schema_actions(state: SchemaState) -> tuple[SchemaAction, ...]:
     """Returns the operations that are due now, in the order in which they must run."""

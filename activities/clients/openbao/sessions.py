@@ -35,7 +35,7 @@ class SessionReader(Protocol):
 
     async def read_role(self, name: str) -> Body | None: ...
 
-    async def query(self, name: str, script: ReadOnlyScript, seconds: float | None = None) -> bool: ...
+    async def query(self, owner: str, script: ReadOnlyScript, seconds: float | None = None) -> bool: ...
 
 
 class OpenBao:
@@ -161,9 +161,12 @@ class Session:
         await self.delete_role(name)
         return True
 
-    async def query(self, name: str, script: ReadOnlyScript, seconds: float | None = None) -> bool:
-        """Like `run`, for SQL that changes nothing. A read-only check may call it, because the role is temporary."""
-        return await self.run(name, script, seconds)
+    async def query(self, owner: str, script: ReadOnlyScript, seconds: float | None = None) -> bool:
+        """Like `run`, for SQL that changes nothing. A read-only check may call it, because the role is temporary.
+
+        owner  the start of that role's name. It gets a suffix, so that a query can never overwrite another role
+        """
+        return await self.run(query_role_name(owner), script, seconds)
 
     async def _run(self, send_request: Callable[[], Answer]) -> Answer:
         asking = _in_thread(self._pool, send_request)
@@ -172,6 +175,10 @@ class Session:
         finally:
             # Wait even when cancelled, so that the token is not revoked while a request uses it.
             await asyncio.wait([asking])
+
+
+def query_role_name(owner: str) -> str:
+    return f"{owner}-query"
 
 
 def _role_path(name: str) -> str:

@@ -16,6 +16,7 @@ from activities.kinds.mariadbdatabase.revocation import is_sql_forbidden
 from workflows.api.kinds import LEASE
 from workflows.mariadbdatabase import credential, manifests, schema, users
 from workflows.mariadbdatabase.credential import ServerReport
+from workflows.mariadbdatabase.identifiers import SchemaKey
 from workflows.reconcile.observed import Observed, fingerprint
 from workflows.reconcile.times import rfc3339
 
@@ -34,7 +35,7 @@ async def check_user_and_schema(
     if ctx.inputs.order.paused or not user:
         return ServerReport()
     dropped_user = ""
-    lost_key = ""
+    lost_key = None
     try:
         if credential.new_requests(ctx.order, observed) and _is_near_deadline(ctx):
             return ServerReport()
@@ -61,7 +62,7 @@ async def record_loss_if_missing(ctx: DatabaseContext, session: SessionReader) -
         return
     try:
         exists = await session.query(
-            ctx.checking_role_name, schema.check_exists_script(ctx.schema_name, ctx.plane.keystone_namespace)
+            ctx.role_name, schema.check_exists_script(ctx.order.sql_name, ctx.plane.keystone_namespace)
         )
     except OpenBaoError as error:
         if not is_sql_forbidden(error):
@@ -82,29 +83,29 @@ async def _has_lost_access(ctx: DatabaseContext, observed: Observed, session: Se
     if ctx.inputs.order.status.get("credentialsRefreshedAt") != credential.refresh_time(ctx.order, observed):
         return False
     check_user = users.check_user_script(user, ctx.plane.keystone_namespace)
-    return not await session.query(ctx.checking_role_name, check_user, _CHECK_SECONDS)
+    return not await session.query(ctx.role_name, check_user, _CHECK_SECONDS)
 
 
-async def _recreate_schema_if_dropped(ctx: DatabaseContext, session: SessionReader) -> str:
+async def _recreate_schema_if_dropped(ctx: DatabaseContext, session: SessionReader) -> SchemaKey | None:
     """Creates the schema again if it was dropped. Returns the order's key if the schema has another comment.
 
     mariadb-operator would create it again too, but hours later and without the key.
     """
     claim = await read_claim(ctx, manifests.claim(ctx.order), cached=True)
     if claim is None or claim.holder != ctx.inputs.ref.workflow_id or not claim.key:
-        return ""
-    marked = (ctx.schema_name, claim.key, ctx.plane.keystone_namespace)
-    if await session.query(ctx.checking_role_name, schema.check_owned_script(*marked), _CHECK_SECONDS):
-        return ""
-    if not await session.query(ctx.checking_role_name, schema.check_not_foreign_script(*marked), _CHECK_SECONDS):
+        return None
+    marked = (ctx.order.sql_name, claim.key, ctx.plane.keystone_namespace)
+    if await session.query(ctx.role_name, schema.check_owned_script(*marked), _CHECK_SECONDS):
+        return None
+    if not await session.query(ctx.role_name, schema.check_not_foreign_script(*marked), _CHECK_SECONDS):
         return claim.key
     if ctx.read_only:
         ctx.note_skipped_write()
-        return ""
+        return None
     await _record_loss(ctx)
     if not await ctx.writer.run(session, ctx.order.claiming_role_name, schema.create_script(*marked)):
         return claim.key
-    return ""
+    return None
 
 
 async def _record_loss(ctx: DatabaseContext) -> None:
@@ -113,4 +114,4 @@ async def _record_loss(ctx: DatabaseContext) -> None:
     change = {"metadata": {"annotations": {manifests.SCHEMA_LOST: loss}}}
     await ctx.writer.patch(LEASE, ctx.plane.namespace, manifests.claim(ctx.order), change)
     ctx.forget_reads()
-    _log.warning("recreating a dropped schema without its data", extra={**ctx.log, "schema": ctx.schema_name})
+    _log.warning("recreating a dropped schema without its data", extra={**ctx.log, "schema": ctx.wanted_schema})

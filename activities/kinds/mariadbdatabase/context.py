@@ -2,30 +2,34 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import time
+import uuid
 from base64 import b64decode
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Self, TypeVar
 
-from activities.clients.errors import ClusterError, NotServed, OpenBaoError
+from activities.clients.errors import ClusterError, OpenBaoError
 from activities.clients.kube.cluster import ClusterReader, Object
 from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
 from activities.clients.openbao.sessions import SessionReader
-from activities.clients.openbao.stores import UnsupportedProvider, openbao_address_in_store, openbao_address_or_default
+from activities.clients.openbao.stores import openbao_address_in_store
 from activities.delivery.stores import store_fault
+from activities.kinds.mariadbdatabase.operations import Operation
 from activities.step.context import StepContext
 from activities.step.errors import is_last_attempt
 from activities.step.journal import Journal
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import DATABASE, LEASE, SECRET, VAULT_DYNAMIC_SECRET
-from workflows.api.openbao import CLIENT, CLIENT_KEYS, STORE_OPTIONS, OpenBaoAddress, VaultProvider
+from workflows.api.kinds import LEASE, SECRET
+from workflows.api.openbao import CLIENT, CLIENT_KEYS, STORE_OPTIONS, OpenBaoAddress
 from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec, MariaDBDatabaseStatus
 from workflows.mariadbdatabase import manifests, reasons
+from workflows.mariadbdatabase.identifiers import SchemaKey
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.mariadbdatabase.removal import SchemaClaim
 from workflows.reconcile.decision import Decision
@@ -45,16 +49,10 @@ _LOCKOUT_REQUEST_SECONDS = 20.0
 _LOCKOUT_SESSION_SECONDS = 240.0
 """A lockout has no fixed deadline, but its session must end before OpenBao's token expires."""
 
-MARIADB_NAME = "name of the MariaDB"
-"""The journal's entry that locates the schema once both the plane and the Database are gone."""
-
 Result = TypeVar("Result")
 
 _YOUNGEST_REISSUED = timedelta(minutes=10)
 """Minimum age of a client certificate before it is reissued. Orders share it, so one reissue is enough."""
-
-_DEFAULT_STORE = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
-"""The store that CobaltCore uses when the plane is gone."""
 
 
 @dataclass(frozen=True)
@@ -63,23 +61,33 @@ class DatabaseContext(StepContext):
 
     openbao_address  OpenBao's address, once the step has read it
     journal          set by `resuming`, for work that may need several attempts
-    is_childless     the step has found neither a Database nor a generator of the order
+    is_unproven      the step has found no child that shows that the order has used the schema in its spec
     """
 
     openbao_address: OpenBaoAddress = field(default_factory=OpenBaoAddress)
     journal: Journal | None = None
-    is_childless: bool = False
+    is_unproven: bool = False
 
     async def resuming(self, purpose: str) -> Self:
         """Returns the context with the journal of this work."""
         return replace(self, journal=await self.read_journal(manifests.journal_name(self.inputs.ref), purpose))
 
-    async def once(self, name: str, operation: Callable[[], Awaitable[Result]]) -> Result:
-        """Checks the write guard and runs the operation. With a journal, it does so only once across attempts."""
+    async def once(self, operation: Operation, work: Callable[[], Awaitable[Result]], detail: str = "") -> Result:
+        """Checks the write guard and does the work. With a journal, it does so only once across attempts.
+
+        detail  distinguishes several operations of one type, such as those on each server
+        """
         if self.journal is not None:
-            return await self.journal.once(name, operation)
+            return await self.journal.once(f"{operation} {detail}".rstrip(), work)
         await self.writer.check()
-        return await operation()
+        return await work()
+
+    async def finish(self, operation: Operation) -> None:
+        """Marks an operation as finished whose parts have run through `once`."""
+        await self.once(operation, partial(asyncio.sleep, 0, True))
+
+    def has_finished(self, operation: Operation) -> bool:
+        return self.journal is not None and bool(self.journal.result(operation))
 
     async def discard_journal(self) -> None:
         if self.journal is not None:
@@ -94,7 +102,8 @@ class DatabaseContext(StepContext):
         return MariaDBDatabaseStatus.read(self.inputs.order.status)
 
     @property
-    def schema_name(self) -> str:
+    def wanted_schema(self) -> str:
+        """The schema that the spec names. That does not prove that the order has it."""
         return self.spec.effective_name(self.inputs.ref.name)
 
     @property
@@ -103,7 +112,22 @@ class DatabaseContext(StepContext):
 
     @property
     def checking_role_name(self) -> str:
+        """The temporary role for a revocation's SQL. A lockout has its own, because it can run beside a teardown."""
+        if self.guard is not None and self.guard.extends_deadline:
+            return f"{self.role_name}-lockout"
         return manifests.checking_role_name(self.inputs.ref, self.inputs.order.plane_namespace)
+
+    @property
+    def claiming_role_name(self) -> str:
+        return manifests.claiming_role_name(self.inputs.ref, self.inputs.order.plane_namespace)
+
+    @property
+    def needs_operators(self) -> bool:
+        """True if the ControlPlane issues credentials, which needs External Secrets and mariadb-operator.
+
+        If one of their CRDs is missing, that is a fault, and does not prove that the children are gone.
+        """
+        return self.inputs.plane is not None and self.inputs.plane.issues_credentials
 
     @cached_property
     def order(self) -> DatabaseOrder:
@@ -116,37 +140,13 @@ class DatabaseContext(StepContext):
             plane=self.plane,
             bao=self.openbao_address,
             # The status alone proves nothing. Earlier releases also wrote a role name into that of a rejected order.
-            new=self.is_childless or not self.status.role_name,
+            new=self.is_unproven or not self.status.role_name,
             inherited=order.secret_metadata,
             refresh=order.refresh,
             replaces=order.replaces,
             revokes=self.status.credentials_refreshed_at if order.revokes else "",
             connection_limit=self.options.database_connections,
         )
-
-
-async def find_openbao(ctx: DatabaseContext) -> OpenBaoAddress | None:
-    """Returns the address of the OpenBao that has issued the order's credentials.
-
-    The plane's store has it, or else the order's generator. Returns None if the order has no generator and the store
-    uses another provider than OpenBao.
-    """
-    namespace = ctx.inputs.order.plane_namespace
-    store_ref = _DEFAULT_STORE
-    if ctx.inputs.plane is not None:
-        store_ref = ctx.plane.store_ref
-        with suppress(UnsupportedProvider):
-            if openbao_address := await openbao_address_in_store(ctx.management, store_ref, namespace):
-                return openbao_address
-
-    name = manifests.credentials_name(ctx.inputs.ref)
-    generator = await ctx.read_once(ctx.management, VAULT_DYNAMIC_SECRET, namespace, name)
-    if generator is not None:
-        return OpenBaoAddress.from_provider(VaultProvider.model_validate(generator["spec"]["provider"]))
-    try:
-        return await openbao_address_or_default(ctx.management, store_ref, namespace)
-    except UnsupportedProvider:
-        return None
 
 
 @asynccontextmanager
@@ -206,28 +206,6 @@ async def keystone_cluster(ctx: DatabaseContext) -> ClusterReader:
         raise ClusterError(f"reaching Keystone's cluster {name}", 0, "Unregistered", str(error)) from None
 
 
-async def mariadb_name(ctx: DatabaseContext) -> str:
-    """Returns the name of the plane's MariaDB, or an empty string. Without the plane, only the Database has it."""
-    if plane := ctx.inputs.plane:
-        return plane.database.cluster_ref.name if plane.database else ""
-    name = manifests.database_name(ctx.inputs.ref)
-    with suppress(NotServed):
-        listed = await ctx.management.list(DATABASE, ctx.inputs.order.plane_namespace, name=name)
-        for database in listed["items"]:
-            return str(database["spec"]["mariaDbRef"].get("name", ""))
-    return recorded_mariadb_name(ctx)
-
-
-def recorded_mariadb_name(ctx: DatabaseContext) -> str:
-    """Returns the MariaDB's name if an earlier attempt has deleted the Database of an order without a plane."""
-    return str(ctx.journal.result(MARIADB_NAME) or "") if ctx.journal else ""
-
-
-async def read_client_certificate(ctx: DatabaseContext) -> dict[str, bytes]:
-    """Returns the data of the Secret with the client certificate for OpenBao. It is empty if the Secret is missing."""
-    return decode_secret_data(await ctx.read_once(ctx.management, SECRET, ctx.inputs.order.plane_namespace, CLIENT))
-
-
 def is_issued(client: dict[str, bytes]) -> bool:
     """True if the client certificate's Secret has the certificate, its key and the CA."""
     return all(client.get(key) for key in CLIENT_KEYS)
@@ -243,10 +221,16 @@ async def read_claim(ctx: DatabaseContext, name: str, *, cached: bool = False) -
     loser, _, lost_at = (lease["metadata"].get("annotations") or {}).get(manifests.SCHEMA_LOST, "").partition("/")
     return SchemaClaim(
         holder=lease["spec"].get("holderIdentity") or "",
-        key=labels.get(manifests.SCHEMA_KEY, ""),
+        key=SchemaKey.parse(labels.get(manifests.SCHEMA_KEY)),
+        creator=labels.get(manifests.SCHEMA_CREATOR) or labels.get(manifests.SCHEMA_KEY, ""),
         retained=labels.keys().isdisjoint(ctx.marks.labels),
         lost_at=parse_rfc3339(lost_at) if loser == ctx.inputs.order.uid else None,
     )
+
+
+def new_key_labels(ctx: DatabaseContext) -> dict[str, str]:
+    """Returns the labels that give a claim a new key. It is random, because a tenant can choose an order's uid."""
+    return {manifests.SCHEMA_KEY: str(uuid.uuid4()), manifests.SCHEMA_CREATOR: ctx.inputs.order.uid}
 
 
 def decode_secret_data(secret: Object | None) -> dict[str, bytes]:

@@ -6,26 +6,23 @@ order makes both again, and External Secrets fetches at once.
 
 from __future__ import annotations
 
-from activities.clients.errors import NotServed, OpenBaoError
-from activities.kinds.mariadbdatabase import unrevoked
-from activities.kinds.mariadbdatabase.context import (
-    DatabaseContext,
-    find_openbao,
-    keystone_cluster,
-    open_session,
-    read_client_certificate,
-)
+from activities.clients.errors import OpenBaoError
+from activities.kinds.mariadbdatabase.context import DatabaseContext
+from activities.kinds.mariadbdatabase.evidence import own_users, read_own_database
+from activities.kinds.mariadbdatabase.openbao import OpenBaoUnusable, usable_openbao
+from activities.kinds.mariadbdatabase.record import TeardownRecord, read_record
 from activities.kinds.mariadbdatabase.revocation import (
     RevocationResult,
     confirm_revoked,
     confirm_servers,
-    own_users,
-    remove_role,
+    delete_role,
+    naming_the_role,
+    revoke_role,
 )
 from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
+from workflows.api.kinds import EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.lockout import Lockout
 from workflows.api.openbao import CLIENT
 from workflows.children.progress import (
@@ -38,6 +35,7 @@ from workflows.children.progress import (
 )
 from workflows.children.removal import decide_removal
 from workflows.mariadbdatabase import kind, manifests, removal, users
+from workflows.mariadbdatabase.identifiers import SchemaName
 
 _WHAT = "database users"
 
@@ -65,23 +63,22 @@ async def drop_users(step_context: StepContext, lockout: Lockout) -> LockoutProg
 
 async def _drop_users(ctx: DatabaseContext) -> LockoutProgress:
     namespace = ctx.plane.namespace
-    record = await unrevoked.read(ctx)
+    record = await read_record(ctx)
     async with ctx.projection_over({}, optional_kinds=(EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)) as projection:
         await projection.list(namespace, (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET))
         could_fetch = bool(projection.observed.of_kind(EXTERNAL_SECRET))
         has_children = bool(projection.observed.children)
 
-        openbao_address = await find_openbao(ctx)
-        if openbao_address is None:
-            return _without_openbao(namespace, record, has_children=has_children)
-        is_role_removed = await remove_role(ctx, openbao_address)
-        if not is_role_removed:
+        try:
+            granted = await _remove_role(ctx)
+        except OpenBaoUnusable:
             return _without_openbao(namespace, record, has_children=has_children)
 
-        schema_name = record.schema_name if record else await _declared_schema(ctx)
-        db_users = await own_users(ctx, schema_name, ctx.plane.keystone_namespace)
+        database = await read_own_database(ctx)
+        schema = manifests.declared_schema(database) if database else granted or (record.schema if record else None)
+        db_users = await own_users(ctx, schema, ctx.plane.keystone_namespace)
         servers = await ReplicatedServers.read(ctx)
-        async with open_session(ctx, openbao_address, await read_client_certificate(ctx)) as session:
+        async with usable_openbao(ctx) as session:
             end = await confirm_revoked(ctx, session, db_users)
             if end is RevocationResult.LOGINS_LEFT:
                 remedy = users.describe_lock(db_users.schema, db_users.delivered_user)
@@ -95,29 +92,25 @@ async def _drop_users(ctx: DatabaseContext) -> LockoutProgress:
             lambda observed: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, observed)
         )
     # Revoke again, because a fetch by External Secrets that was in progress may have just created another user.
-    await remove_role(ctx, openbao_address)
+    await _remove_role(ctx)
     return progress_from_removal(_WHAT, decision, remark)
 
 
-def _without_openbao(
-    namespace: str, record: unrevoked.UnrevokedUsersRecord | None, *, has_children: bool
-) -> LockoutProgress:
+def _without_openbao(namespace: str, record: TeardownRecord | None, *, has_children: bool) -> LockoutProgress:
     """Reports on the order's users while the plane has no login for OpenBao."""
     cause = f"OpenBao cannot be reached without the ControlPlane's secret store and Secret {namespace}/{CLIENT}."
     if has_children:
         return access_pending(_WHAT, cause)
     if record is None:
         return nothing_to_do()
-    remedy = users.describe_lock(record.schema_name)
+    remedy = users.describe_lock(record.schema)
     return access_unchangeable(_WHAT, f"The order was deleted without revoking its database users. {cause} {remedy}.")
 
 
-async def _declared_schema(ctx: DatabaseContext) -> str:
-    """Returns the schema that the order's Database names, or an empty string. A lockout does not read the order."""
-    name = manifests.database_name(ctx.inputs.ref)
-    try:
-        server_cluster = await keystone_cluster(ctx)
-        listed = await server_cluster.list(DATABASE, ctx.plane.keystone_namespace, name=name)
-    except NotServed:
-        return ""
-    return next((manifests.schema_of(raw["spec"], name) for raw in listed["items"]), "")
+async def _remove_role(ctx: DatabaseContext) -> SchemaName | None:
+    """Revokes the leases of the order's role and deletes it. Returns the schema that it has granted."""
+    with naming_the_role(ctx):
+        async with usable_openbao(ctx) as session:
+            granted = await revoke_role(ctx, session)
+            await delete_role(ctx, session)
+    return granted

@@ -84,7 +84,7 @@ def _secret_data(
     values = {
         "host": address.host.encode(),
         "port": str(address.port).encode(),
-        "database": ctx.schema_name.encode(),
+        "database": ctx.wanted_schema.encode(),
         "username": user,
         "password": password,
     }

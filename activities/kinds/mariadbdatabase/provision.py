@@ -25,17 +25,19 @@ from activities.kinds.mariadbdatabase.context import (
     decode_secret_data,
     explain_missing_store,
     is_issued,
+    new_key_labels,
     open_session,
     read_claim,
     reissuing_untrusted_certificate,
 )
 from activities.kinds.mariadbdatabase.delivery import deliver_database
+from activities.kinds.mariadbdatabase.evidence import own_users, read_own_database
+from activities.kinds.mariadbdatabase.operations import Operation
 from activities.kinds.mariadbdatabase.revocation import (
     RevocationResult,
     close_and_revoke,
     confirm_revoked,
     confirm_servers,
-    own_users,
 )
 from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection.projection import Projection
@@ -48,6 +50,7 @@ from workflows.delivery import database_engine
 from workflows.delivery.database_engine import Role
 from workflows.mariadbdatabase import credential, kind, manifests, provision, reasons, removal, schema, users
 from workflows.mariadbdatabase.credential import ServerReport
+from workflows.mariadbdatabase.identifiers import SchemaName
 from workflows.mariadbdatabase.manifests import SCHEMA_HASH
 from workflows.reconcile.conditions import is_reported_true
 from workflows.reconcile.decision import Decision
@@ -57,6 +60,7 @@ _log = logging.getLogger(__name__)
 
 _TIME_RESOLUTION = 1.0
 """The pause before a requested fetch. The time of a fetch identifies its credential, and has whole seconds."""
+_EDIT_CHECK_SECONDS = 3.0
 
 
 @dataclass(frozen=True)
@@ -97,17 +101,36 @@ async def provision_database(step_context: StepContext) -> Decision:
 
 async def _deliver_refreshed_credential(ctx: DatabaseContext) -> None:
     """Delivers a refreshed credential before anything else can fail, because the old one expires within a day."""
+    if ctx.inputs.ref.cluster and await _may_be_edited(ctx):
+        return
     with suppress(ClusterError):
         await deliver_database(ctx)
+
+
+async def _may_be_edited(ctx: DatabaseContext) -> bool:
+    """True if the order has no Database for the schema in its spec. False if the Database cannot be read soon."""
+    with suppress(ClusterError, TimeoutError):
+        database = await asyncio.wait_for(read_own_database(ctx), _EDIT_CHECK_SECONDS)
+        return database is None or manifests.declared_schema(database) != ctx.wanted_schema
+    return False
 
 
 async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
     inputs = await _read_plane_namespace(ctx, projection)
     ctx = replace(
-        ctx, openbao_address=inputs.address, is_childless=provision.is_childless(ctx.order, projection.observed)
+        ctx, openbao_address=inputs.address, is_unproven=not provision.has_database(ctx.order, projection.observed)
     )
+    if ctx.is_unproven and provision.has_generator(ctx.order, projection.observed):
+        # The Database was deleted or lost, so only the OpenBao role still shows which schema the order has.
+        access = await projection.drive(partial(provision.decide_openbao_access, ctx.order))
+        if not access.verdict.status:
+            return access
+        granted = await _read_granted_schema(ctx, inputs.client)
+        if granted is not None and granted != ctx.wanted_schema:
+            return provision.reject_other_schema(ctx.order, granted)
+        ctx = replace(ctx, is_unproven=granted is None)
     order = ctx.order
-    prerequisites = await projection.drive(lambda observed: provision.decide_prerequisites(order, observed))
+    prerequisites = await projection.drive(partial(provision.decide_prerequisites, order, new_key_labels(ctx)))
     if not prerequisites.verdict.status:
         return prerequisites
 
@@ -136,7 +159,9 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
         if unwritten := await _write_role(ctx, session, stored_role):
             return unwritten
         if must_revoke:
-            report = ServerReport(connections_left=await ctx.once("revoke all", partial(_revoke_all, ctx, session)))
+            report = ServerReport(
+                connections_left=await ctx.once(Operation.REVOKE_ALL, partial(_revoke_all, ctx, session))
+            )
         else:
             report = await checks.check_user_and_schema(ctx, projection.observed, session, inputs.user)
     decision = await _fetch_credential(ctx, projection, replace(report, lost_at=await checks.schema_lost_at(ctx)))
@@ -180,13 +205,13 @@ async def _read_server(ctx: DatabaseContext, projection: Projection, keystone_cl
     # Only Databases created by this operator have the schema label, so also list the unlabeled ones
     # and compare their schema names.
     labelled, unlabelled, _ = await asyncio.gather(
-        keystone_cluster.list(DATABASE, namespace, labels=manifests.schema_label(ctx.schema_name)),
+        keystone_cluster.list(DATABASE, namespace, labels=manifests.schema_label(ctx.wanted_schema)),
         keystone_cluster.list(DATABASE, namespace, labels={f"!{SCHEMA_HASH}": None}),
         # An order for another's retained schema must not write, or it would take the child prefix of that owner.
         projection.read_claim(ctx.plane.namespace, manifests.claim(ctx.order)),
     )
     for raw in (*labelled["items"], *unlabelled["items"]):
-        if manifests.schema_of(raw.get("spec") or {}, raw["metadata"]["name"]) == ctx.schema_name:
+        if manifests.schema_of(raw.get("spec") or {}, raw["metadata"]["name"]) == ctx.wanted_schema:
             projection.record(DATABASE, raw)
 
 
@@ -232,6 +257,12 @@ async def _session(ctx: DatabaseContext, client: dict[str, bytes]) -> AsyncItera
         yield session
 
 
+async def _read_granted_schema(ctx: DatabaseContext, client: dict[str, bytes]) -> SchemaName | None:
+    async with _session(ctx, client) as session:
+        role = await session.read_role(ctx.role_name)
+    return users.granted_schema(role) if role else None
+
+
 async def _claim_schema(
     ctx: DatabaseContext, observed: Observed, session: SessionReader, *, has_role: bool
 ) -> Decision | None:
@@ -256,26 +287,22 @@ async def _claim_schema(
     if claim is not None and not has_database:
         # mariadb-operator drops the schema when a Database with the policy Delete is deleted manually.
         await checks.record_loss_if_missing(ctx, session)
-    if claim is not None:
-        key = claim.key
-    elif order.new and not has_database:
-        # A new order has no claim yet, so use its UID, which is the key that its claim would have.
-        key = order.uid
-    else:
-        key = ""
-    if not key:
+    if claim is None and not has_database:
+        return provision.wait_for_claim(order)
+    key = claim.key if claim else None
+    if key is None:
         # Skip the ownership check, because a schema created by CobaltCore or an earlier release has no key.
         return None
 
     namespace = ctx.plane.keystone_namespace
     if order.new:
         servers = await ReplicatedServers.read(ctx)
-        await servers.close_leftovers(session, order.schema_name, namespace)
-    create = schema.create_script(order.schema_name, key, namespace, is_new=order.new)
-    check_not_foreign = schema.check_not_foreign_script(order.schema_name, key, namespace)
+        await servers.close_leftovers(session, order.sql_name, namespace)
+    create = schema.create_script(order.sql_name, key, namespace, is_new=order.new)
+    check_not_foreign = schema.check_not_foreign_script(order.sql_name, key, namespace)
     try:
         is_ours = await ctx.writer.run(session, order.claiming_role_name, create)
-        if order.new and not is_ours and await session.query(order.claiming_role_name, check_not_foreign):
+        if order.new and not is_ours and await session.query(order.role_name, check_not_foreign):
             # The schema does not exist, but database users still have grants on its name. They may be this order's
             # users from before a restore, so revoke those and try again.
             await ctx.writer.revoke(session, order.role_name)
@@ -284,9 +311,7 @@ async def _claim_schema(
                 return provision.reject_leftover_users(order)
         if has_database and not is_ours:
             # mariadb-operator may have created the schema for the restored Database, without the key.
-            is_ours = await session.query(
-                order.claiming_role_name, schema.check_recreated_script(order.schema_name, namespace)
-            )
+            is_ours = await session.query(order.role_name, schema.check_recreated_script(order.sql_name, namespace))
     except OpenBaoError as error:
         if not error.closed:
             raise
@@ -333,7 +358,7 @@ async def _revoke_all(ctx: DatabaseContext, session: SessionReader) -> str:
     Call it before the next credential is fetched, because it would revoke that one too. Returns a remark if
     connections may stay.
     """
-    db_users = await own_users(ctx, ctx.schema_name, ctx.plane.keystone_namespace)
+    db_users = await own_users(ctx, ctx.order.sql_name, ctx.plane.keystone_namespace)
     servers = await ReplicatedServers.read(ctx)
     await close_and_revoke(ctx, session, db_users, servers)
     end = await confirm_revoked(ctx, session, db_users)

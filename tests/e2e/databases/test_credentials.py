@@ -35,7 +35,7 @@ async def test_revoked_or_dropped_database_user_is_replaced(real_stack: Stage) -
             await order.resync()
             await order.is_ready()
             assert await order.logs_in(await order.delivered())
-        await until(lambda: ground.role(f"{order.role}-check"), lambda role: role is None)
+        await until(lambda: ground.role(f"{order.role}-query"), lambda role: role is None)
 
 
 async def test_refresh_delivers_a_new_credential(real_stack: Stage) -> None:

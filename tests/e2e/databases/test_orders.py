@@ -43,7 +43,7 @@ async def test_drifted_openbao_role_is_repaired_once(real_stack: Stage, ground: 
     witness = Witness(real_stack)
     await order.resync()
     written = {one for one in await witness.asked() if one.startswith(("update database", "create database"))}
-    assert written == {order.check[0]}
+    assert written == {order.query[0]}
 
 
 @pytest.mark.row("M12")

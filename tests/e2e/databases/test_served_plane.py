@@ -88,7 +88,7 @@ async def test_database_order_becomes_ready_once_its_plane_is_onboarded(real_sta
                 assert [each["type"] for each in live["status"]["conditions"]] == ["DBCredentialsReady", "Ready"]
                 await order.is_ready()
                 assert await order.logs_in(await order.delivered())
-                assert await estate.role("order.dbs.plane-check") is None
+                assert await estate.role("order.dbs.plane-query") is None
 
                 await asyncio.sleep(1)  # the age of a plane is known to the second
                 async with plane(real_stack, DATABASE) as second:

@@ -108,7 +108,7 @@ async def test_order_gets_a_schema_and_a_credential_limited_to_that_schema(real_
         assert [one for one in asked if one.endswith(path)][:2] == [f"read {path}", f"create {path}"]
         witness = Witness(real_stack)
         await order.resync()
-        assert {one for one in await witness.asked() if order.role in one} == {f"read {path}", *order.check}
+        assert {one for one in await witness.asked() if order.role in one} == {f"read {path}", *order.query}
 
 
 @pytest.mark.row("M20")
@@ -197,7 +197,8 @@ async def test_teardown_revokes_leases_before_deleting_children_and_retain_keeps
     asked = [what for _, what in moments]
     at = asked.index(revoke)  # a reconciliation for the refresh may precede the teardown
     assert asked[at - 5 : at] == [LOGIN, f"read {path}", *order.check]
-    assert asked[at + 1 : at + 7] == [*order.check, f"delete {path}", f"read {path}-check", LOGOUT]
+    leftovers = [f"read {path}-check", f"read {path}-query"]
+    assert asked[at + 1 : at + 8] == [*order.check, f"delete {path}", *leftovers, LOGOUT]
     await until(witness.asked, logged_out)
     role_deleted, _ = moments[at + 4]
     mine = [one for one in requests(real_stack.stack, "management", since) if order.name in one.name]

@@ -182,7 +182,7 @@ async def test_repeated_resyncs_and_a_worker_restart_create_no_database_user_and
     assert (await order.describe()).get("nextLookSeconds") is None, "a Ready order polls"
     witness, read = Witness(real_stack), f"read database/mariadb/roles/{order.role}"
     await order.resync()
-    assert await witness.asked() == [LOGIN, read, *order.check, *order.check, LOGOUT], "its user and its mark"
+    assert await witness.asked() == [LOGIN, read, *order.query, *order.query, LOGOUT], "its user and its mark"
 
     witness = Witness(real_stack)
     audits = [(Audit(real_stack.stack), order.namespace), (Audit(real_stack.stack), ground.namespace)]
@@ -198,7 +198,7 @@ async def test_repeated_resyncs_and_a_worker_restart_create_no_database_user_and
     asked = [one for audit, namespace in audits for one in await audit.asked(namespace)]
     assert [one for one in writes(asked) if order.name in one] == []
     told = await witness.asked()
-    assert set(told) == {LOGIN, read, *order.check, LOGOUT}, "its role is not written, and no credential is fetched"
+    assert set(told) == {LOGIN, read, *order.query, LOGOUT}, "its role is not written, and no credential is fetched"
     passes, cut = told.count(read), told.count(LOGIN) - told.count(read)
     assert passes in (10, 11, 12), "the restarted worker may find a pass of its own to make"
     assert cut in (0, 1), "a ring may cut a look short while it logs in"

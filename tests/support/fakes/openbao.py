@@ -16,7 +16,7 @@ from typing_extensions import override
 
 from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.connection import Body, OpenBaoConnection
-from activities.clients.openbao.sessions import OpenBao, Session
+from activities.clients.openbao.sessions import OpenBao, Session, query_role_name
 from tests.support import clock, read_only
 from tests.support.fakes.mariadb import Away, FakeMariaDB, SqlError, order_of
 from workflows.api.openbao import OpenBaoAddress
@@ -179,10 +179,11 @@ class _Recorded:
         if "KILL" in role["creation_statements"][0]:
             self.openbao.record("kill")
         else:
-            self.openbao.record("check" if name.endswith("-check") else "run")
+            self.openbao.record("run" if name.endswith("-claim") else "check")
         return result
 
-    query = run
+    async def query(self, owner: str, script: Body, seconds: float | None = None) -> bool:
+        return await self.run(query_role_name(owner), script, seconds)
 
 
 class _Wire(OpenBaoConnection):

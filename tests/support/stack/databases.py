@@ -128,9 +128,17 @@ class Database(Placed):
 
     @property
     def check(self) -> list[str]:
-        """The requests to OpenBao that run one check on the MariaDB, or close connections."""
+        """The requests to OpenBao that run one script of a revocation on the MariaDB."""
+        return self._script("check")
+
+    @property
+    def query(self) -> list[str]:
+        """The requests to OpenBao that run one read-only query on the MariaDB."""
+        return self._script("query")
+
+    def _script(self, suffix: str) -> list[str]:
         steps = (("create", "roles"), ("read", "creds"), ("delete", "roles"))
-        return [f"{operation} database/mariadb/{what}/{self.role}-check" for operation, what in steps]
+        return [f"{operation} database/mariadb/{what}/{self.role}-{suffix}" for operation, what in steps]
 
     @property
     def labels(self) -> dict[str, str]:

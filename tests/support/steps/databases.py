@@ -7,9 +7,14 @@ from typing import Any
 from unittest.mock import AsyncMock
 
 from activities.kinds.mariadbdatabase.context import DatabaseContext
+from activities.kinds.mariadbdatabase.removal.schema import DeletedSchema
+from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from tests.support.decisions.databases import plane
 from tests.support.steps.contexts import context
-from workflows.api.kinds import MARIADB_DATABASE
+from workflows.api.kinds import MARIADB_DATABASE, SECRET
+from workflows.api.openbao import CLIENT, CLIENT_KEYS
+from workflows.mariadbdatabase.identifiers import SchemaKey, SchemaName
+from workflows.mariadbdatabase.removal import SchemaDisposition
 
 
 def session_with(run: AsyncMock) -> SimpleNamespace:
@@ -19,3 +24,18 @@ def session_with(run: AsyncMock) -> SimpleNamespace:
 
 def database_context(**order: Any) -> DatabaseContext:
     return DatabaseContext.from_context(context(MARIADB_DATABASE, over=plane(), **order))
+
+
+def issue_certificate(ctx: DatabaseContext) -> None:
+    ctx.replace_read(ctx.management, SECRET, "openstack", CLIENT, {"data": dict.fromkeys(CLIENT_KEYS, "eA==")})
+
+
+def deleted_schema(ctx: DatabaseContext, disposition: SchemaDisposition, *, had_children: bool = True) -> DeletedSchema:
+    return DeletedSchema(
+        name=SchemaName("shop"),
+        claim_name="claim",
+        key=SchemaKey("key"),
+        had_children=had_children,
+        disposition=disposition,
+        servers=ReplicatedServers(ctx),
+    )

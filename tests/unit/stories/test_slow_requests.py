@@ -160,16 +160,16 @@ async def test_schema_is_dropped_if_an_attempt_without_the_plane_ends_after_dele
     await story.world.delete_plane()
     await story.delete("one")
     inputs = await story.world.removal(story.ref("one"))
-    get = story.admin.get
+    delete = story.admin.delete
 
-    async def stalling(kind, namespace, name):
-        if kind.kind == "MariaDB" and await story.ordering.database(story.ref("one")) is None:
-            story.admin.get = get
+    async def stalling(kind, *args):
+        deleted = await delete(kind, *args)
+        if kind.kind == "Database":
             await asyncio.sleep(15)
-        return await get(kind, namespace, name)
+        return deleted
 
     async with slowly(story, 0):
-        story.admin.get = stalling
+        story.admin.delete = stalling
         with pytest.raises(ApplicationError, match="deadline"):
             await run_attempt(1, story.world.steps.remove_database, inputs)
         await run_attempt(2, story.world.steps.remove_database, inputs)

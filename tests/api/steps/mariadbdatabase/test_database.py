@@ -846,9 +846,9 @@ async def test_teardown_revokes_a_second_time_for_credentials_fetched_meanwhile(
     await ordering.delete(ref)
     calls = len(ordering.openbao.calls)
     await ordering.taken_down(ref)
-    first = ["login", "read", "kill", "revoke", "kill", "delete", "read", "close"]
+    first = ["login", "read", "kill", "revoke", "kill", "delete", "read", "read", "close"]
     confirmation = ["login", "check", "kill", "close"]
-    second = ["login", "read", "revoke", "delete", "read", "close"]
+    second = ["login", "read", "revoke", "delete", "read", "read", "close"]
     assert ordering.openbao.calls[calls:] == [*first, *confirmation, *second]
 
 

@@ -18,6 +18,7 @@ from workflows.delivery.address import Address
 from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import delivery, gates, manifests, provision, reasons, removal, schema, users
 from workflows.mariadbdatabase.credential import decide_credential
+from workflows.mariadbdatabase.identifiers import SchemaName, is_system_schema
 from workflows.mariadbdatabase.kind import KIND, skipped_delivery
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.reconcile import gates as shared
@@ -157,20 +158,23 @@ def test_the_generator_logs_in_to_the_namespace_of_the_stores_login(login: Objec
 @pytest.mark.row("M08")
 @pytest.mark.parametrize("name", ["a", "Tenant_1", "a" * 64, "0", "_"])
 def test_identifier_check_accepts_valid_schema_names(name: str) -> None:
-    assert schema.is_identifier(name)
+    assert SchemaName(name) == name
 
 
 @pytest.mark.row("M08")
 @pytest.mark.parametrize("name", ["", "tenant-a", "tenant%", "ten`ant", "a" * 65, "ünïcode", "a b", "a\n", "a.b"])
 def test_identifier_check_rejects_invalid_schema_names(name: str) -> None:
-    assert not schema.is_identifier(name)
+    assert SchemaName.parse(name) is None
+    with pytest.raises(ValueError, match="not a valid SchemaName"):
+        SchemaName(name)
 
 
 @pytest.mark.row("M08")
 def test_the_servers_own_schemas_are_reserved_in_any_case() -> None:
     for name in ("mysql", "MySQL", "Information_Schema", "performance_schema", "SYS"):
-        assert schema.is_reserved(name)
-    assert not schema.is_reserved("system")
+        assert is_system_schema(name)
+        assert SchemaName.parse(name) is None
+    assert not is_system_schema("system")
 
 
 def test_openbao_role_has_exactly_the_expected_statements_and_ttls() -> None:
@@ -199,7 +203,7 @@ def test_openbao_role_has_exactly_the_expected_statements_and_ttls() -> None:
     ],
 )
 def test_schema_is_read_from_a_stored_grant_only_if_it_is_an_identifier(grant, name):
-    assert users.granted_schema({"creation_statements": ["CREATE USER x", grant]}) == name
+    assert users.granted_schema({"creation_statements": ["CREATE USER x", grant]}) == (name or None)
 
 
 def test_a_schema_is_claimed_by_statements_that_make_no_user() -> None:
@@ -298,7 +302,7 @@ def test_name_too_long_for_a_label_is_reported_as_invalid() -> None:
 
 
 def decide_on(scene: Scene) -> Decision:
-    return provision.decide_prerequisites(scene.want, scene.seen)
+    return provision.decide_prerequisites(scene.want, {}, scene.seen)
 
 
 @pytest.mark.row("M06")

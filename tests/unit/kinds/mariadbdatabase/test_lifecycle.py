@@ -14,8 +14,10 @@ from temporalio.exceptions import ApplicationError
 from activities.clients.errors import OpenBaoError
 from activities.kinds.mariadbdatabase import checks, revocation
 from activities.kinds.mariadbdatabase.context import DatabaseContext, keystone_cluster, read_claim
-from activities.kinds.mariadbdatabase.removal import common, data
-from activities.kinds.mariadbdatabase.schema import find_schema
+from activities.kinds.mariadbdatabase.openbao import OpenBaoUnusable, usable_openbao
+from activities.kinds.mariadbdatabase.operations import Operation
+from activities.kinds.mariadbdatabase.removal import schema
+from activities.kinds.mariadbdatabase.removal.context import removal_context
 from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection import claims
 from activities.projection.errors import StepExpired
@@ -25,7 +27,7 @@ from tests.support.decisions.objects import seen
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.steps.admission import Registered
 from tests.support.steps.contexts import context, put
-from tests.support.steps.databases import database_context, session_with
+from tests.support.steps.databases import database_context, deleted_schema, issue_certificate, session_with
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.first_order import lose, provisioned
 from tests.support.stories.tenants import reported
@@ -88,7 +90,7 @@ async def test_generator_with_openbaos_address_outlasts_an_interrupted_drop_with
     async with provisioned(Databases) as story:
         await delete_with_plane(story)
         inputs = await story.world.removal(story.ref("one"))
-        interruption = mock.patch.object(data, "drop_schema", side_effect=StepExpired("too late"))
+        interruption = mock.patch.object(schema, "drop_schema", side_effect=StepExpired("too late"))
         async with story.ordering.neighbours(external=False):
             with interruption, pytest.raises(ApplicationError):
                 await run(story.world.steps.remove_database, inputs)
@@ -103,18 +105,21 @@ async def test_last_attempt_without_the_plane_leaves_time_to_delete_the_children
     attempt: int, is_revoked: bool, hurries: bool
 ) -> None:
     async def check() -> None:
-        ctx = await common.removal_context(context(MARIADB_DATABASE, over=None))
-        await ctx.journal.record(common.REVOKE, is_revoked)
-        assert common.must_skip_openbao(replace(ctx, guard=SimpleNamespace(seconds_left=0))) is hurries
+        ctx = await removal_context(context(MARIADB_DATABASE, over=None))
+        if is_revoked:
+            await ctx.finish(Operation.REVOKE)
+        with pytest.raises(OpenBaoUnusable, match="in time" if hurries else "certificate"):
+            async with usable_openbao(replace(ctx, guard=SimpleNamespace(seconds_left=0)), may_skip=True):
+                pass
 
     await run_attempt(attempt, check)
 
 
 @clock.virtual
-async def test_role_of_an_interrupted_check_is_deleted_with_the_orders_role() -> None:
+async def test_roles_of_interrupted_checks_are_deleted_with_the_orders_role() -> None:
     async with provisioned(Databases) as story:
-        (role,) = story.engine.roles.values()
-        story.engine.roles = {checking_role_name(story.ref("one"), story.plane): role}
+        ((name, role),) = story.engine.roles.items()
+        story.engine.roles = {checking_role_name(story.ref("one"), story.plane): role, f"{name}-query": role}
         await story.ordering.without_server()
         await story.delete("one")
         await story.ordering.taken_down(story.ref("one"))
@@ -172,7 +177,7 @@ async def test_outage_of_openbao_does_not_hide_the_loss_of_a_schema() -> None:
 
 @clock.virtual
 async def test_no_connection_is_closed_if_the_orders_users_are_unknown() -> None:
-    ctx, session, unknown = database_context(), mock.AsyncMock(), DatabaseUsers("", b"", "openstack")
+    ctx, session, unknown = database_context(), mock.AsyncMock(), DatabaseUsers(None, b"", "openstack")
     session.run.return_value = True
     await put(ctx, {**mariadb(ctx.order), "spec": {"replicas": 2, "galera": {"enabled": True}}})
     servers = await ReplicatedServers.read(ctx)
@@ -210,9 +215,11 @@ async def test_loss_of_the_schema_is_recorded_although_the_role_is_lost_too() ->
 async def test_schema_that_was_kept_without_openbao_is_dropped_once_openbao_is_back() -> None:
     session = session_with(mock.AsyncMock(return_value=True))
     openbao = SimpleNamespace(session=lambda *_: nullcontext(session))
-    ctx = await common.removal_context(replace(database_context(), openbao=openbao))
+    ctx = await removal_context(replace(database_context(), openbao=openbao))
     await put(ctx, mariadb(ctx.order))
-    leaving = replace(await find_schema(ctx, ctx.management, seen()), disposition=SchemaDisposition.DROP, key="key")
-    for bao, drops in ((None, 0), (ctx.openbao_address, 1), (ctx.openbao_address, 1)):
-        await data._drop(ctx, bao, leaving)
+    deleted = deleted_schema(ctx, SchemaDisposition.DROP, had_children=False)
+    for has_certificate, is_revoked, drops in ((False, True, 0), (True, False, 0), (True, True, 1), (True, True, 1)):
+        if has_certificate:
+            issue_certificate(ctx)
+        await schema.drop_schema(ctx, deleted, is_revoked=is_revoked)
         assert session.run.await_count == drops

@@ -36,16 +36,16 @@ COMPLETE = SCHEMA, synced(manifests.generator(WANTED)), FETCH, FETCHED
 
 
 def test_unclaimed_schema_is_dropped_only_for_an_order_that_has_used_it() -> None:
+    def disposition(status: Body, *, had_children: bool = True, **spec: str) -> SchemaDisposition:
+        order = inputs(status=status, **spec).order
+        return removal.decide_schema_disposition(ORDER, order, None, had_children=had_children)
+
     used = {"roleName": "role"}
-    assert (
-        removal.decide_schema_disposition(ORDER, inputs(status=used, deletionPolicy="Delete").order, None)
-        is SchemaDisposition.UNKEYED
-    )
-    assert (
-        removal.decide_schema_disposition(ORDER, inputs(deletionPolicy="Delete").order, None)
-        is SchemaDisposition.RELEASED
-    )
-    assert removal.decide_schema_disposition(ORDER, inputs(status=used).order, None) is SchemaDisposition.KEPT
+    assert disposition(used, deletionPolicy="Delete") is SchemaDisposition.UNKEYED
+    assert disposition({}, deletionPolicy="Delete") is SchemaDisposition.RELEASED
+    assert disposition(used) is disposition({}) is SchemaDisposition.KEPT
+    assert disposition(used, had_children=False) is SchemaDisposition.RELEASED
+    assert disposition(used, had_children=False, deletionPolicy="Delete") is SchemaDisposition.RELEASED
 
 
 def test_schema_is_retained_although_its_child_is_already_being_deleted() -> None:
@@ -61,16 +61,17 @@ def test_schema_is_retained_although_its_child_is_already_being_deleted() -> Non
 
 def test_claim_gets_a_key_only_from_a_new_order() -> None:
     def labels(*, new: bool) -> Body:
-        (claim,) = provision.decide_prerequisites(WANTED.model_copy(update={"new": new}), seen(SERVER)).writes
+        order = WANTED.model_copy(update={"new": new})
+        (claim,) = provision.decide_prerequisites(order, {manifests.SCHEMA_KEY: "key"}, seen(SERVER)).writes
         return claim.body["metadata"]["labels"]
 
-    assert labels(new=True) == {manifests.SCHEMA_KEY: WANTED.uid}
+    assert labels(new=True) == {manifests.SCHEMA_KEY: "key"}
     assert labels(new=False) == {}
 
 
-def test_order_holds_a_claim_only_once_it_has_a_role() -> None:
-    assert manifests.reported_claim(WANTED.ref, inputs(status={"roleName": "role"}).order, WANTED.plane)
-    assert not manifests.reported_claim(WANTED.ref, inputs().order, WANTED.plane)
+def test_claim_is_found_without_a_status() -> None:
+    assert manifests.wanted_claim(WANTED.ref, inputs().order, WANTED.plane)
+    assert not manifests.wanted_claim(WANTED.ref, inputs().order, None)
 
 
 def test_schema_is_taken_by_another_claim_or_by_a_database_in_any_namespace() -> None:
@@ -81,11 +82,11 @@ def test_schema_is_taken_by_another_claim_or_by_a_database_in_any_namespace() ->
     assert provision.other_schema_owner(WANTED, seen(claims={manifests.claim(WANTED): "another order"}))
 
 
-def test_child_for_another_schema_is_an_earlier_orders_only_if_this_order_is_new() -> None:
+def test_child_for_another_schema_is_never_changed() -> None:
     other, new = with_spec(SCHEMA, name="other"), WANTED.model_copy(update={"new": True})
-    assert provision.check_server_and_name(new, seen(SERVER, other))
-    assert not provision.check_server_and_name(WANTED, seen(SERVER, other))
     for order in (new, WANTED):
+        edited = provision.check_server_and_name(order, seen(SERVER, other))
+        assert "Restore spec.databaseName to 'other'" in edited.verdict.message
         rejected = provision.check_server_and_name(order, seen(SERVER, foreign(other)))
         assert "refusing to adopt pre-existing Database" in rejected.verdict.message
 
@@ -140,7 +141,9 @@ def test_service_account_is_created_again_if_the_fetch_fails() -> None:
     account = ObjectKey.of(manifests.service_account(WANTED.plane.namespace))
     for fetch, expected in ((FETCH, False), (synced(manifests.external_secret(WANTED), "False"), True)):
         state = seen(SERVER, SCHEMA, fetch, claims={manifests.claim(WANTED): WANTED.ref.workflow_id})
-        assert any(write.key == account for write in provision.decide_prerequisites(WANTED, state).writes) is expected
+        assert (
+            any(write.key == account for write in provision.decide_prerequisites(WANTED, {}, state).writes) is expected
+        )
 
 
 def test_revocation_is_recorded_although_the_fetched_secret_is_empty() -> None:

@@ -10,20 +10,30 @@ from unittest.mock import AsyncMock
 import pytest
 
 from activities.clients.errors import NotServed
-from activities.kinds.mariadbdatabase import checks, provision, schema, unrevoked
+from activities.kinds.mariadbdatabase import checks, provision
 from activities.kinds.mariadbdatabase.context import DatabaseContext
-from activities.kinds.mariadbdatabase.removal import access, children, common, data, replicas
+from activities.kinds.mariadbdatabase.openbao import OpenBaoUnusable, usable_openbao
+from activities.kinds.mariadbdatabase.record import TeardownRecord, save_record
+from activities.kinds.mariadbdatabase.removal import access, children, data, replicas, schema
+from activities.kinds.mariadbdatabase.removal.context import (
+    optional_kinds,
+    possible_users,
+    update_record,
+)
 from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection import claims
 from activities.projection.errors import StepObsolete
 from tests.support import clock
 from tests.support.decisions.objects import live, seen
 from tests.support.steps.contexts import has_written, put, writes_only_under_guard
-from tests.support.steps.databases import database_context, session_with
+from tests.support.steps.databases import database_context, deleted_schema, issue_certificate, session_with
+from tests.support.things import NOW
+from tests.support.world import run_attempt
 from workflows.api.kinds import MARIADB, SECRET, VAULT_DYNAMIC_SECRET
 from workflows.children.removal import RemovalDecision
 from workflows.mariadbdatabase import manifests
 from workflows.mariadbdatabase.removal import SchemaDisposition
+from workflows.mariadbdatabase.schema_removal import SchemaProgress
 from workflows.reconcile.observed import reference
 
 
@@ -56,21 +66,23 @@ async def test_step_that_becomes_obsolete_after_it_records_a_loss_creates_no_sch
     assert session.run.await_count == 2
 
 
-@pytest.mark.parametrize("name", ["", "shop"])
+@pytest.mark.parametrize("is_recorded", [False, True])
 @clock.virtual
-async def test_status_shows_that_the_order_had_a_database_that_is_now_gone(name: str) -> None:
-    ctx = database_context(status={"databaseName": name})
-    assert (await schema.find_schema(ctx, ctx.management, seen())).had_database is bool(name)
+async def test_only_the_record_shows_that_the_order_had_children_that_are_now_gone(is_recorded: bool) -> None:
+    ctx = database_context(status={"databaseName": "shop", "roleName": "role"})
+    await save_record(ctx, TeardownRecord(children_of=ctx.inputs.order.uid if is_recorded else "an earlier order"))
+    assert (await schema.find_schema(ctx, has_database=False)).had_children is is_recorded
 
 
 @clock.virtual
 async def test_schema_is_released_with_a_server_that_is_being_deleted() -> None:
     ctx = database_context()
-    leaving = await schema.find_schema(ctx, ctx.management, seen())
+    deleted = deleted_schema(ctx, SchemaDisposition.DROP)
     server = await put(ctx, manifests.mariadb(ctx.order), finalizers=["example.com/hold"])
-    assert await schema.drop_schema(ctx, None, leaving) is SchemaDisposition.KEPT
+    assert await schema.drop_schema(ctx, deleted, is_revoked=False) is SchemaProgress.NOT_DROPPED
     await ctx.management.delete(MARIADB, "openstack", "mariadb", server["metadata"]["uid"])
-    assert await schema.drop_schema(ctx, None, leaving) is SchemaDisposition.RELEASED
+    ctx.forget_reads()
+    assert await schema.drop_schema(ctx, deleted, is_revoked=False) is SchemaProgress.DROPPED
 
 
 def stub(monkeypatch: pytest.MonkeyPatch, owner: object, name: str, result: object = None) -> AsyncMock:
@@ -104,55 +116,59 @@ async def test_name_of_a_schema_without_a_key_stays_claimed_while_access_may_be_
     frees_name: bool,
     adds_key: bool,
 ) -> None:
-    settle, free, add_key = (
-        stub(monkeypatch, data, name) for name in ("release_or_retain_claims", "_release_schema_name", "add_key")
+    keep, release, free, add_key = (
+        stub(monkeypatch, schema, name) for name in ("keep_name", "release_name", "drop_locked_users", "add_key")
     )
     ctx = database_context()
-    leaving = replace(await schema.find_schema(ctx, ctx.management, seen()), disposition=fate)
     if "users left" in state:
-        await unrevoked.start_wait(ctx, None)
+        await save_record(ctx, TeardownRecord(missing_since=NOW))
     if "no plane" in state:
         ctx = without_plane(ctx)
     removing = RemovalDecision(remaining=("Database",) if "Database left" in state else ())
     projection = SimpleNamespace(drive=AsyncMock(return_value=removing))
-    await data._remove_schema(ctx, None, leaving, projection, is_confirmed="unconfirmed" not in state)
-    assert [call.args[-1] for call in settle.await_args_list] == settled
+    is_confirmed = "unconfirmed" not in state
+    await data._remove(ctx, deleted_schema(ctx, fate), projection, is_revoked=False, is_confirmed=is_confirmed)
+    assert [SchemaDisposition.KEPT] * keep.await_count + [SchemaDisposition.RELEASED] * release.await_count == settled
     assert (free.called, add_key.called) == (frees_name, adds_key)
-
-
-@clock.virtual
-async def test_schema_that_is_kept_for_lack_of_openbao_is_not_journaled(monkeypatch: pytest.MonkeyPatch) -> None:
-    ctx, once = database_context(), stub(monkeypatch, DatabaseContext, "once", SchemaDisposition.KEPT.name)
-    await put(ctx, manifests.mariadb(ctx.order))
-    leaving = replace(await schema.find_schema(ctx, ctx.management, seen()), disposition=SchemaDisposition.DROP)
-    await data._drop(ctx, None, leaving)
-    once.assert_not_awaited()
 
 
 def served_context() -> DatabaseContext:
     return database_context(status={"roleName": database_context().role_name})
 
 
+async def recorded_context(*, has_server: bool = True) -> DatabaseContext:
+    """The context of a teardown that has recorded its schema, and can log in to OpenBao."""
+    openbao = SimpleNamespace(session=lambda *_: nullcontext(session_with(AsyncMock(return_value=True))))
+    ctx = replace(served_context(), openbao=openbao)
+    issue_certificate(ctx)
+    await update_record(ctx, granted=ctx.order.sql_name)
+    if has_server:
+        await put(ctx, manifests.mariadb(ctx.order))
+    return ctx
+
+
+@pytest.mark.parametrize("obstacle", ["", "no plane", "another claim"])
 @clock.virtual
-async def test_locked_users_are_spared_without_the_plane_or_the_claim(monkeypatch: pytest.MonkeyPatch) -> None:
-    ctx, locate = served_context(), stub(monkeypatch, data, "locate_openbao")
-    await put(ctx, manifests.mariadb(ctx.order))
-    leaving = await schema.find_schema(ctx, ctx.management, seen())
-    await claims.claim(ctx.management, "openstack", leaving.claim_name, "another", {})
-    await data._release_schema_name(ctx, leaving)
-    await data._release_schema_name(without_plane(ctx), leaving)
-    locate.assert_not_awaited()
+async def test_locked_users_are_spared_without_the_plane_or_the_claim(
+    monkeypatch: pytest.MonkeyPatch, obstacle: str
+) -> None:
+    ctx, clean_up = await recorded_context(), stub(monkeypatch, schema, "_clean_up")
+    if obstacle == "another claim":
+        await claims.claim(ctx.management, "openstack", manifests.claim(ctx.order), "another", {})
+    deleted = deleted_schema(ctx, SchemaDisposition.UNKEYED)
+    await schema.drop_locked_users(without_plane(ctx) if obstacle == "no plane" else ctx, deleted)
+    assert clean_up.called is (not obstacle)
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])
 @clock.virtual
 async def test_users_and_connections_go_with_a_server_that_is_being_deleted(is_deleted: bool) -> None:
-    ctx = served_context()
+    ctx = await recorded_context(has_server=False)
     body = {**manifests.mariadb(ctx.order), "spec": {"replicas": 3, "galera": {"enabled": True}}}
     server = await put(ctx, body, finalizers=["example.com/hold"])
     if is_deleted:
         await ctx.management.delete(MARIADB, "openstack", "mariadb", server["metadata"]["uid"])
-    assert await common.may_have_users(ctx, None) is not is_deleted
+    assert (await possible_users(ctx) is None) is is_deleted
     assert (await ReplicatedServers.read(ctx)).has_replicas is not is_deleted
 
 
@@ -161,43 +177,40 @@ async def test_users_and_connections_go_with_a_server_that_is_being_deleted(is_d
 async def test_without_the_plane_users_are_locked_only_if_role_and_server_are_known(
     monkeypatch: pytest.MonkeyPatch, missing: str
 ) -> None:
-    ctx = database_context() if missing == "role" else served_context()
-    stub(monkeypatch, access, "_revoke_leases", True)
-    stub(monkeypatch, access, "mariadb_name", "" if missing == "server" else "mariadb")
-    monkeypatch.setattr(access, "open_session", lambda *_: nullcontext())
+    ctx = served_context() if missing == "role" else await recorded_context(has_server=missing != "server")
     confirm = stub(monkeypatch, access, "confirm_revoked")
-    await access._revoke_without_plane(without_plane(ctx), ctx.openbao_address)
+    await run_attempt(1, access._confirm, without_plane(ctx))
     assert confirm.called is (not missing)
 
 
-@pytest.mark.parametrize("name", ["", "shop"])
+@pytest.mark.parametrize("is_taken", [False, True])
 @clock.virtual
-async def test_connections_to_another_orders_schema_are_not_awaited(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
-    ctx = without_plane(served_context())
-    stub(monkeypatch, replicas, "locate_openbao")
-    stub(monkeypatch, replicas, "own_users", SimpleNamespace(schema=name))
-    leaving = SimpleNamespace(servers=SimpleNamespace(has_replicas=True), namespace="openstack")
-    assert (await replicas._close_connections(ctx, leaving))["is_complete"] is (not name)
-
-
-@pytest.mark.parametrize("is_revoked", [False, True])
-@clock.virtual
-async def test_late_removal_skips_openbao_unless_it_has_revoked(
-    monkeypatch: pytest.MonkeyPatch, is_revoked: bool
-) -> None:
-    monkeypatch.setattr(common, "is_last_attempt", lambda: False)
-    ctx = replace(without_plane(database_context()), journal=SimpleNamespace(result=lambda _: is_revoked))
-    assert common.must_skip_openbao(replace(ctx, guard=SimpleNamespace(seconds_left=0.0))) is not is_revoked
+async def test_connections_to_another_orders_schema_are_not_awaited(is_taken: bool) -> None:
+    ctx = await recorded_context()
+    if is_taken:
+        await claims.claim(ctx.management, "openstack", manifests.claim(ctx.order), "another", {})
+    servers = SimpleNamespace(has_replicas=True, confirm=AsyncMock(return_value={}))
+    await run_attempt(1, replicas.confirm_on_all_servers, without_plane(ctx), servers)
+    assert servers.confirm.called is not is_taken
 
 
 @pytest.mark.parametrize("trace", ["", "role", "Database"])
 @clock.virtual
-async def test_order_without_a_claim_creates_a_schema_only_if_it_has_made_nothing(trace: str) -> None:
+async def test_order_creates_a_schema_only_if_its_claim_has_a_key(trace: str) -> None:
     ctx = served_context() if trace == "role" else database_context()
     found = seen(live(manifests.database(ctx.order))) if trace == "Database" else seen()
+    if trace != "Database":
+        labels = {} if trace else {manifests.SCHEMA_KEY: "key"}
+        await claims.claim(ctx.management, "openstack", manifests.claim(ctx.order), ctx.inputs.ref.workflow_id, labels)
     session = session_with(AsyncMock(return_value=True))
     assert await provision._claim_schema(ctx, found, session, has_role=False) is None
     assert session.run.called is (not trace)
+
+
+@clock.virtual
+async def test_order_whose_new_claim_has_vanished_gets_no_role() -> None:
+    refusal = await provision._claim_schema(database_context(), seen(), session_with(AsyncMock()), has_role=False)
+    assert not refusal.verdict.status
 
 
 @pytest.mark.parametrize("is_new", [False, True])
@@ -220,16 +233,18 @@ async def test_missing_crd_does_not_prove_that_a_database_has_no_users() -> None
     ctx = database_context()
     ctx.management.lacks.add(VAULT_DYNAMIC_SECRET)
     with pytest.raises(NotServed):
-        await common.may_have_users(ctx, None)
+        await update_record(ctx)
+    issue_certificate(ctx)
     with pytest.raises(NotServed):
-        await common.locate_openbao(ctx)
-    assert not common.optional_kinds(ctx)
+        async with usable_openbao(ctx):
+            pass
+    assert not optional_kinds(ctx)
 
 
+@pytest.mark.parametrize(("has_plane", "seconds"), [(False, 0), (False, 600), (True, 0)])
 @clock.virtual
-async def test_revocation_is_skipped_only_without_a_plane_and_without_time() -> None:
-    ctx = replace(database_context(), journal=SimpleNamespace(result=lambda _name: None))
-    without_plane = replace(ctx, inputs=ctx.inputs.model_copy(update={"plane": None}))
-    assert common.must_skip_openbao(replace(without_plane, guard=SimpleNamespace(seconds_left=0)))
-    assert not common.must_skip_openbao(replace(without_plane, guard=SimpleNamespace(seconds_left=600)))
-    assert not common.must_skip_openbao(replace(ctx, guard=SimpleNamespace(seconds_left=0)))
+async def test_revocation_is_skipped_only_without_a_plane_and_without_time(has_plane: bool, seconds: int) -> None:
+    ctx = replace(database_context(), guard=SimpleNamespace(seconds_left=seconds))
+    with pytest.raises(OpenBaoUnusable, match="certificate" if has_plane or seconds else "in time"):
+        async with usable_openbao(ctx if has_plane else without_plane(ctx), may_skip=True):
+            pass

@@ -12,39 +12,37 @@ from unittest.mock import AsyncMock
 import pytest
 
 from activities.clients.errors import OpenBaoError
-from activities.kinds.mariadbdatabase import checks, revocation, schema, unrevoked
+from activities.kinds.mariadbdatabase import checks, evidence, revocation
 from activities.kinds.mariadbdatabase.context import DatabaseContext, reissuing_untrusted_certificate
-from activities.kinds.mariadbdatabase.servers import ReplicatedServers
+from activities.kinds.mariadbdatabase.operations import Operation
+from activities.kinds.mariadbdatabase.record import TeardownRecord, delete_record, save_record
+from activities.kinds.mariadbdatabase.removal import schema
 from activities.projection import claims
 from tests.support import clock
 from tests.support.decisions.databases import plane
 from tests.support.decisions.objects import seen
 from tests.support.steps.contexts import context, has_written, put, with_order, writes_only_under_guard
-from tests.support.steps.databases import database_context, session_with
+from tests.support.steps.databases import database_context, deleted_schema, issue_certificate, session_with
+from tests.support.things import NOW
 from workflows.api.kinds import LEASE, MARIADB_DATABASE, SECRET
 from workflows.api.openbao import CLIENT
 from workflows.mariadbdatabase import manifests
+from workflows.mariadbdatabase.identifiers import SchemaName
 from workflows.mariadbdatabase.removal import SchemaDisposition
+from workflows.mariadbdatabase.schema_removal import SchemaProgress
 from workflows.mariadbdatabase.users import DatabaseUsers
 from workflows.reconcile.observed import reference
 
 
-async def drop(fate: SchemaDisposition, *results: object, had_database: bool = True, **order: Any) -> SchemaDisposition:
+async def drop(fate: SchemaDisposition, *results: object, had_children: bool = True, had_role: bool = False) -> Any:
     """Drops the schema on a server that gives these results to the SQL scripts, and expects no further script."""
     session = session_with(AsyncMock(side_effect=results))
-    ctx = replace(database_context(**order), openbao=SimpleNamespace(session=lambda *_: nullcontext(session)))
+    ctx = replace(database_context(), openbao=SimpleNamespace(session=lambda *_: nullcontext(session)))
     await put(ctx, manifests.mariadb(ctx.order))
-    leaving = schema.SchemaRemoval(
-        cluster=ctx.management,
-        namespace="openstack",
-        mariadb="mariadb",
-        claim_name="claim",
-        key="key",
-        had_database=had_database,
-        disposition=fate,
-        servers=ReplicatedServers(ctx),
-    )
-    outcome = await schema.drop_schema(ctx, ctx.openbao_address, leaving)
+    issue_certificate(ctx)
+    if had_role:
+        await save_record(ctx, TeardownRecord())
+    outcome = await schema.drop_schema(ctx, deleted_schema(ctx, fate, had_children=had_children), is_revoked=True)
     assert session.run.await_count == len(results)
     return outcome
 
@@ -55,25 +53,25 @@ def not_onboarded() -> OpenBaoError:
 
 @clock.virtual
 async def test_schema_without_the_key_is_dropped_only_if_the_order_had_it_and_asks_for_the_deletion() -> None:
-    assert await drop(SchemaDisposition.DROP, False, False) is SchemaDisposition.RELEASED
-    assert await drop(SchemaDisposition.DROP, False, had_database=False) is SchemaDisposition.RELEASED
-    assert await drop(SchemaDisposition.DROP_IF_EMPTY, False, False) is SchemaDisposition.RELEASED
-    assert await drop(SchemaDisposition.DROP_IF_EMPTY, False, True) is SchemaDisposition.KEPT
+    assert await drop(SchemaDisposition.DROP, False, False) is SchemaProgress.DROPPED
+    assert await drop(SchemaDisposition.DROP, False, had_children=False) is SchemaProgress.DROPPED
+    assert await drop(SchemaDisposition.DROP_IF_EMPTY, False, False) is SchemaProgress.DROPPED
+    assert await drop(SchemaDisposition.DROP_IF_EMPTY, False, True) is SchemaProgress.NOT_DROPPED
 
 
 @clock.virtual
 async def test_locked_users_are_dropped_after_a_schema_that_was_in_use() -> None:
-    assert await drop(SchemaDisposition.DROP, True, True) is SchemaDisposition.RELEASED
-    assert await drop(SchemaDisposition.DROP_IF_EMPTY, True, had_database=False) is SchemaDisposition.RELEASED
+    assert await drop(SchemaDisposition.DROP, True, True) is SchemaProgress.DROPPED
+    assert await drop(SchemaDisposition.DROP_IF_EMPTY, True, had_children=False) is SchemaProgress.DROPPED
     with pytest.raises(OpenBaoError):
         await drop(SchemaDisposition.DROP, True, OpenBaoError("sealed", 503))
 
 
 @clock.virtual
 async def test_failed_drop_is_skipped_only_if_no_schema_can_have_been_created() -> None:
-    assert await drop(SchemaDisposition.DROP, not_onboarded()) is SchemaDisposition.KEPT
+    assert await drop(SchemaDisposition.DROP, not_onboarded()) is SchemaProgress.NOT_DROPPED
     with pytest.raises(OpenBaoError):
-        await drop(SchemaDisposition.DROP, not_onboarded(), status={"roleName": "role"})
+        await drop(SchemaDisposition.DROP, not_onboarded(), had_role=True)
     with pytest.raises(OpenBaoError):
         await drop(SchemaDisposition.DROP, OpenBaoError("sealed", 503))
 
@@ -92,7 +90,7 @@ async def test_revocation_stays_unconfirmed_only_if_openbao_permits_no_check() -
 @clock.virtual
 async def test_no_user_is_locked_by_a_schema_name_that_is_no_identifier() -> None:
     ctx = database_context()
-    own = await revocation.own_users(ctx, "shop-%", "openstack")
+    own = await evidence.own_users(ctx, SchemaName.parse("shop-%"), "openstack")
     session = session_with(AsyncMock(side_effect=[False, False]))
     assert await revocation.confirm_revoked(ctx, session, own) is revocation.RevocationResult.CONFIRMED
     assert (
@@ -106,26 +104,26 @@ async def test_another_orders_claim_is_not_changed() -> None:
     ctx = database_context()
     await claims.claim(ctx.management, "openstack", "claim", "another order", dict.fromkeys(ctx.marks.labels, "other"))
     assert not await has_written(ctx, schema.add_key(ctx, "claim"))
-    for fate in (SchemaDisposition.KEPT, SchemaDisposition.RELEASED):
-        assert not await has_written(ctx, schema.release_or_retain_claims(ctx, "claim", fate))
+    assert not await has_written(ctx, schema.keep_name(ctx, "claim"))
+    assert not await has_written(ctx, schema.release_name(ctx, "claim"))
 
 
 @clock.virtual
-async def test_claim_and_record_of_unrevoked_users_are_written_only_under_the_guard() -> None:
+async def test_claim_and_record_are_written_only_under_the_guard() -> None:
+    async def save(ctx: DatabaseContext, record: TeardownRecord) -> None:
+        ctx.forget_reads()
+        await save_record(ctx, record)
+
     ctx = database_context()
-    await writes_only_under_guard(
-        ctx, lambda ctx: schema.release_or_retain_claims(ctx, "claim", SchemaDisposition.KEPT)
-    )
-    unclaimed = SimpleNamespace(is_unclaimed=True, claim_name="unkeyed")
-    await writes_only_under_guard(ctx, lambda ctx: schema.claim_schema_of_database(ctx, unclaimed))
+    await writes_only_under_guard(ctx, lambda ctx: schema.keep_name(ctx, "claim"))
+    await writes_only_under_guard(ctx, lambda ctx: schema.claim_without_key(ctx, "unkeyed"))
     await writes_only_under_guard(ctx, lambda ctx: schema.add_key(ctx, "unkeyed"))
-    await writes_only_under_guard(ctx, lambda ctx: unrevoked.start_wait(ctx, None))
-    record = await unrevoked.read(ctx)
-    await writes_only_under_guard(ctx, lambda ctx: unrevoked.end_wait(ctx, record))
+    await writes_only_under_guard(ctx, lambda ctx: save(ctx, TeardownRecord(missing_since=NOW)))
+    await writes_only_under_guard(ctx, lambda ctx: save(ctx, TeardownRecord()))
     await writes_only_under_guard(
-        ctx, lambda ctx: ctx.once("any", lambda: put(ctx, reference(LEASE, "openstack", "any")))
+        ctx, lambda ctx: ctx.once(Operation.CHECK, lambda: put(ctx, reference(LEASE, "openstack", "any")))
     )
-    await writes_only_under_guard(ctx, lambda ctx: unrevoked.delete(ctx, record))
+    await writes_only_under_guard(ctx, delete_record)
 
 
 @clock.virtual
@@ -183,4 +181,4 @@ async def test_users_of_a_schema_that_another_order_claims_in_keystones_namespac
     )
     assert ctx.plane.keystone_namespace == "identity"
     await claims.claim(ctx.management, "openstack", manifests.claim(ctx.order), "another", {})
-    assert not (await revocation.own_users(ctx, ctx.schema_name, "identity")).schema
+    assert not (await evidence.own_users(ctx, ctx.order.sql_name, "identity")).schema

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from itertools import product
 
 import pytest
@@ -70,9 +69,3 @@ def test_only_a_disposition_that_permits_it_drops_the_schema() -> None:
 def test_name_is_never_released_while_connections_may_be_open() -> None:
     for state in STATES.values():
         assert state.are_connections_closed or SchemaAction.RELEASE_NAME not in decide_schema_actions(state)
-
-
-def test_record_of_unrevoked_users_is_read_whenever_it_changes_the_decision() -> None:
-    for state in STATES.values():
-        unread = replace(state, has_unrevoked_users=False)
-        assert state.depends_on_users or decide_schema_actions(state) == decide_schema_actions(unread)
