@@ -2,27 +2,35 @@
 
 A referring order (a *source*) normally blocks the deletion for as long as it exists. A source that will not create
 another child for the deleted order blocks it only while its existing children use that order.
+
+On a target cluster, a tenant can edit a reference. The source then also blocks the deletion of the order that its
+children still refer to.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 
+from activities.clients.errors import NotServed
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Object
 from activities.projection.projection import LINGER_SECONDS
 from activities.step.context import StepContext
-from activities.step.references import list_referring_orders
+from activities.step.references import list_referring_orders, read_order
 from workflows.api.child import Child
-from workflows.api.kinds import LEASE, Kind
+from workflows.api.kinds import KORC_ROLE_ASSIGNMENT, LEASE, Kind
 from workflows.api.meta import Meta
 from workflows.declaration.kind import OrderKind, Registry, own_claim
-from workflows.declaration.references import LINGERING, Reference
+from workflows.declaration.owners import namespace_label
+from workflows.declaration.references import LINGERING, Reference, name_at, referenced_orders
 from workflows.reconcile import gates
+from workflows.reconcile.concurrency import run_concurrently
 from workflows.reconcile.conditions import READY, is_reported_true
+from workflows.reconcile.observed import parse_child
 from workflows.reconcile.payloads import ObservedOrder, StepInput
 from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, not_ready
 
@@ -57,6 +65,8 @@ async def _check_reference(ctx: StepContext, kind: OrderKind, reference: Referen
     order = ctx.inputs.order
     key = dict(zip(reference.fields, reference.target_key(name, order.spec), strict=True))
     sources = await list_referring_orders(ctx, reference.source, key)
+    if ctx.inputs.ref.cluster and not reference.target_fields:
+        sources += await _edited_sources(ctx, kind, reference, sources)
     if not all(_is_deleted_with_true(source, [READY]) for source in sources):
         # Do not wait, because a source that is not deleted, or that reports an obstacle, will not finish in seconds.
         deadline = 0.0
@@ -73,7 +83,7 @@ async def _check_reference(ctx: StepContext, kind: OrderKind, reference: Referen
             or await _has_children(await _context_of(ctx, kind, meta), reference, deadline)
         ):
             holders.append(meta)
-    if not holders:
+    if not holders or (reference.target_fields and await _is_edited(ctx, key)):
         return None
     if reference.blocks_if is None or reference.blocks_if(
         name, await list_referring_orders(ctx, reference.target, key)
@@ -88,6 +98,40 @@ async def _check_reference(ctx: StepContext, kind: OrderKind, reference: Referen
     if not leaving:
         return None
     return _blocked_verdict(ctx, reference, leaving).model_copy(update={"until": max(ends.values())})
+
+
+async def _edited_sources(
+    ctx: StepContext, kind: OrderKind, reference: Reference, known: Sequence[Object]
+) -> list[Object]:
+    """Returns the orders, other than the `known` ones, whose children refer to a child of the deleted order."""
+    if reference.child is None:
+        return []
+    namespace = ctx.inputs.ref.namespace
+    (field,) = reference.fields
+    names = set()
+    for child in await _list_children(ctx, reference.child, namespace_label(kind, namespace)):
+        source = kind.labelled_order(child.metadata.labels)
+        if source and name_at(child.spec, f"resource.{field}").startswith(ctx.marks.prefix):
+            names.add(source.name)
+    names -= {source["metadata"]["name"] for source in known}
+    orders = await run_concurrently(*(read_order(ctx, reference.source, name) for name in sorted(names)))
+    return [order for order in orders if order is not None]
+
+
+async def _is_edited(ctx: StepContext, key: Mapping[str, str]) -> bool:
+    """True if the deleted role assignment grants its role to others than the user and project in its spec."""
+    if not ctx.inputs.ref.cluster:
+        return False
+    assignments = await _list_children(ctx, KORC_ROLE_ASSIGNMENT, ctx.marks.labels)
+    resources = [child.spec["resource"] for child in assignments if "resource" in child.spec]
+    return any(referenced_orders(resource) != key for resource in resources)
+
+
+async def _list_children(ctx: StepContext, kind: Kind, labels: Mapping[str, str]) -> list[Child]:
+    with suppress(NotServed):
+        listed = await ctx.management.list(kind, ctx.inputs.order.plane_namespace, labels=labels)
+        return [parse_child(kind, raw) for raw in listed["items"]]
+    return []
 
 
 async def _may_create_children(ctx: StepContext, kind: OrderKind, source: Object, meta: Meta) -> bool:

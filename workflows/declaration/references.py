@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
@@ -17,6 +18,8 @@ OWN_NAME = "/metadata/name"
 
 LINGERING = timedelta(seconds=10)
 """A deleted source that still exists after this time may be in a force-deleted namespace."""
+
+_REFERENCED_CHILD = re.compile("(.+)-[0-9a-f]{8}-(user-user|project-project)")
 
 
 @dataclass(frozen=True)
@@ -83,3 +86,12 @@ def name_at(spec: Spec, path: str) -> str:
     if isinstance(value, Mapping):
         value = value.get("name")
     return str(value or "")
+
+
+def referenced_orders(resource: Spec) -> dict[str, str]:
+    """Returns the names of the orders whose User and Project a child refers to, as in `{"userRef": "nova"}`.
+
+    resource  the child's `spec.resource`, which has the same field names as its order
+    """
+    matches = {field: _REFERENCED_CHILD.fullmatch(resource.get(field, "")) for field in ("userRef", "projectRef")}
+    return {field: match[1] for field, match in matches.items() if match}

@@ -54,6 +54,12 @@ def recorded_id(child: Child) -> str:
     return child.metadata.annotations.get(adoption.KEYSTONE_ID, "")
 
 
+def known_id(child: Child) -> str:
+    """Returns the id of the child's resource. Empty if K-ORC reports another one than its order has recorded."""
+    ids = {child.status.id, recorded_id(child)} - {""}
+    return ids.pop() if len(ids) == 1 else ""
+
+
 def command_to_record(child: Child, id_: str) -> str:
     """Returns the command with which a person records the child's id."""
     meta = child.metadata

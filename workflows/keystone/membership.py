@@ -176,7 +176,9 @@ def _has_successor(deleted_order: Body, assignments: Sequence[Body]) -> bool:
 
 def oldest_duplicate(duplicates: Sequence[Body]) -> Body:
     """Returns the order that is served, of several that name the same role."""
-    return min(duplicates, key=lambda order: (order["metadata"]["creationTimestamp"], order["metadata"]["name"]))
+    return min(
+        duplicates, key=lambda order: (order["metadata"].get("creationTimestamp", ""), order["metadata"]["name"])
+    )
 
 
 def condition_of(order: Body, type_: str) -> Body:

@@ -16,7 +16,7 @@ from workflows.children.controller import Keeps
 from workflows.children.manifests import ChildManifests, read_requested_generation
 from workflows.children.state import Phase
 from workflows.delivery.secret import delivered_reference, marks_with_delivered_secret
-from workflows.keystone import korc, membership
+from workflows.keystone import ids, korc, membership, projects
 from workflows.keystone.membership import ROTATION_REFUSED
 from workflows.keystoneapplicationcredential import reasons
 from workflows.logins import clouds, passwords
@@ -76,6 +76,41 @@ def check_references(inputs: StepInput, references: Mapping[str, Sequence[Body]]
         )
         return not_ready(reasons.CREDENTIAL_READY, reasons.WAITING, message)
     return None
+
+
+def check_ids(member: membership.Membership, user: Child | None, project: Child | None) -> Verdict | None:
+    """Returns the False condition unless the children of the user and the project have the ids that the orders report.
+
+    A tenant can write a status on its own cluster. K-ORC would then send the tenant's password for somebody else's
+    user, and Keystone could lock that user out.
+    """
+    reported = (
+        ("KeystoneUser", "userID", member.user.user_id, user, membership.WAITING_FOR_USER),
+        ("KeystoneProject", "projectID", member.project.project_id, project, membership.WAITING_FOR_PROJECT),
+    )
+    for kind, field, id_, child, reason in reported:
+        if not id_ or child is None or ids.known_id(child) != id_:
+            message = (
+                f"K-ORC does not report the ID in status.{field} of the {kind} that this order refers to, so no"
+                " credential is created. Check the conditions of that order."
+            )
+            return not_ready(reasons.CREDENTIAL_READY, reason, message)
+    return None
+
+
+def check_project_allowed(inputs: StepInput, project: Child | None) -> Verdict | None:
+    """Refuses an existing project that the plane no longer allows, even if its KeystoneProject claims to be ready."""
+    if project is None or not projects.is_import(project):
+        return None
+    id_ = projects.imported_id(project)
+    if projects.is_project_allowed(inputs.admitted_plane, inputs.ref, id_):
+        return None
+    message = (
+        f"ControlPlane {inputs.order.plane_key} does not allow the existing project with ID {id_!r} for this namespace."
+        " The order is frozen until the project is added to the namespace's allowedProjects in"
+        " spec.namespaceAssignments."
+    )
+    return not_ready(reasons.CREDENTIAL_READY, membership.WAITING_FOR_PROJECT, message, REFRESH_SECONDS)
 
 
 def _pending_assignment(assignments: Sequence[Body]) -> str:
@@ -156,8 +191,8 @@ def role_grant_times(assignments: Sequence[Body]) -> str:
     A login that Keystone has refused is tried again when this text changes, because a missing role may be the cause.
     """
     conditions = (membership.condition_of(assignment, "AssignmentReady") for assignment in assignments)
-    bound_at = [condition["lastTransitionTime"] for condition in conditions if condition.get("status") == "True"]
-    return ",".join(sorted(bound_at))
+    bound = (condition for condition in conditions if condition.get("status") == "True")
+    return ",".join(sorted(condition.get("lastTransitionTime", "") for condition in bound))
 
 
 def credential_terms(

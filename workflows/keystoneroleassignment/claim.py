@@ -56,13 +56,16 @@ def resolved_grant(referenced_children: list[Body], observed: Observed) -> Grant
             return None
 
 
-def currently_referenced_objects(children: ChildManifests, observed: Observed) -> list[Body]:
-    """Returns the objects that the order's RoleAssignment refers to, or its revocation once that child is gone."""
+def current_references(children: ChildManifests, observed: Observed) -> Body:
+    """Returns the fields, such as `userRef`, of the order's RoleAssignment, or of its revocation once that is gone."""
     if assignment := assignment_of(children, observed):
-        return revocation.referenced_objects(korc.declared_resource(assignment), children.plane.namespace)
-    return [
-        body for revoking in revocation.revocations(children.marks, observed) for body in revoking.referenced_children
-    ]
+        return korc.declared_resource(assignment)
+    return next((revoking.filter for revoking in revocation.revocations(children.marks, observed)), {})
+
+
+def currently_referenced_objects(children: ChildManifests, observed: Observed) -> list[Body]:
+    """Returns the objects that `current_references` names."""
+    return revocation.referenced_objects(current_references(children, observed), children.plane.namespace)
 
 
 def current_grant(children: ChildManifests, observed: Observed) -> Grant | None:

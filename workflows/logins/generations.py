@@ -103,7 +103,7 @@ class CredentialTerms(RotationTerms):
 
     @property
     def scope_digest(self) -> str:
-        return fingerprint("\0".join(self.scope).encode())[:16]
+        return scope_digest(self.scope)
 
     @property
     def role_list(self) -> str:
@@ -447,6 +447,11 @@ class Generations(OverlappingRotation):
             # `legacy.record_roles` does.
             return self.terms.roles
         return frozenset(child.metadata.annotations[ROLES].split(","))
+
+
+def scope_digest(scope: tuple[str, ...]) -> str:
+    """Returns the value of the annotation `SCOPE`."""
+    return fingerprint("\0".join(scope).encode())[:16]
 
 
 def _awaits_only_imports(credential: Child) -> bool:

@@ -343,7 +343,7 @@ def _selected(live: Object, query: Mapping[str, str]) -> bool:
             return False
     for each in filter(None, query.get("fieldSelector", "").split(",")):
         path, operator, wanted = re.split("(!?=)", each, maxsplit=1)
-        value = reduce(lambda found, key: (found or {}).get(key), path.split("."), live)
+        value = reduce(lambda found, key: found.get(key) if isinstance(found, dict) else None, path.split("."), live)
         if ((value or "") == wanted) != (operator == "="):
             return False
     return True

@@ -147,11 +147,12 @@ async def test_role_is_granted_on_another_clusters_project_only_after_a_rename(
 @clock.virtual
 async def test_deleted_role_blocks_its_project_with_a_child_under_the_previous_cluster_name(labeled, blocks):
     ctx = context(KEYSTONE_PROJECT)
-    ctx = replace(ctx, inputs=ctx.inputs.model_copy(update={"ref": NEW}))
+    ctx = replace(ctx, kinds=Runner(ctx.clusters), inputs=ctx.inputs.model_copy(update={"ref": NEW}))
     ref = OLD.model_copy(update={"kind": "KeystoneRoleAssignment"})
     meta = {"name": ref.name, "namespace": ref.namespace, "finalizers": ["example.com/hold"]}
+    references = {field: {"name": NEW.name} for field in ("controlPlaneRef", "userRef", "projectRef")}
     role = await ctx.order_cluster.create(
-        KEYSTONE_ROLE_ASSIGNMENT, {"metadata": meta, "spec": {"projectRef": {"name": NEW.name}}}
+        KEYSTONE_ROLE_ASSIGNMENT, {"metadata": meta, "spec": {**references, "role": "member"}}
     )
     key = (KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, ref.name)
     await ctx.order_cluster.patch(
