@@ -25,7 +25,7 @@ from activities.step.context import StepContext
 from activities.step.errors import is_last_attempt
 from activities.step.journal import Journal
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import LEASE, SECRET
+from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, LEASE, SECRET, VAULT_DYNAMIC_SECRET, Kind
 from workflows.api.openbao import CLIENT, CLIENT_KEYS, STORE_OPTIONS, OpenBaoAddress
 from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec, MariaDBDatabaseStatus
 from workflows.mariadbdatabase import manifests, reasons
@@ -68,6 +68,12 @@ class DatabaseContext(StepContext):
     journal: Journal | None = None
     is_unproven: bool = False
 
+    @classmethod
+    async def for_teardown(cls, step_context: StepContext) -> Self:
+        """Returns the context of a compensation. Unless it is read-only, it has the journal that they all share."""
+        ctx = cls.from_context(step_context)
+        return ctx if ctx.read_only else await ctx.resuming("deletion")
+
     async def resuming(self, purpose: str) -> Self:
         """Returns the context with the journal of this work."""
         return replace(self, journal=await self.read_journal(manifests.journal_name(self.inputs.ref), purpose))
@@ -87,7 +93,7 @@ class DatabaseContext(StepContext):
         await self.once(operation, partial(asyncio.sleep, 0, True))
 
     def has_finished(self, operation: Operation) -> bool:
-        return self.journal is not None and bool(self.journal.result(operation))
+        return self.journal is not None and operation in self.journal.results
 
     async def discard_journal(self) -> None:
         if self.journal is not None:
@@ -128,6 +134,11 @@ class DatabaseContext(StepContext):
         If one of their CRDs is missing, that is a fault, and does not prove that the children are gone.
         """
         return self.inputs.plane is not None and self.inputs.plane.issues_credentials
+
+    @property
+    def optional_kinds(self) -> tuple[Kind, ...]:
+        """The kinds of children for which a missing CRD means that none are left."""
+        return () if self.needs_operators else (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET, DATABASE)
 
     @cached_property
     def order(self) -> DatabaseOrder:

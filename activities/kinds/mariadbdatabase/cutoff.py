@@ -11,14 +11,7 @@ from activities.kinds.mariadbdatabase.context import DatabaseContext
 from activities.kinds.mariadbdatabase.evidence import own_users, read_own_database
 from activities.kinds.mariadbdatabase.openbao import OpenBaoUnusable, usable_openbao
 from activities.kinds.mariadbdatabase.record import TeardownRecord, read_record
-from activities.kinds.mariadbdatabase.revocation import (
-    RevocationResult,
-    confirm_revoked,
-    confirm_servers,
-    delete_role,
-    naming_the_role,
-    revoke_role,
-)
+from activities.kinds.mariadbdatabase.revocation import RevocationResult, confirm_revoked, confirm_servers, remove_role
 from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.step.context import StepContext
 from activities.step.functions import implements
@@ -35,7 +28,6 @@ from workflows.children.progress import (
 )
 from workflows.children.removal import decide_removal
 from workflows.mariadbdatabase import kind, manifests, removal, users
-from workflows.mariadbdatabase.identifiers import SchemaName
 
 _WHAT = "database users"
 
@@ -70,7 +62,7 @@ async def _drop_users(ctx: DatabaseContext) -> LockoutProgress:
         has_children = bool(projection.observed.children)
 
         try:
-            granted = await _remove_role(ctx)
+            granted = await remove_role(ctx)
         except OpenBaoUnusable:
             return _without_openbao(namespace, record, has_children=has_children)
 
@@ -92,7 +84,7 @@ async def _drop_users(ctx: DatabaseContext) -> LockoutProgress:
             lambda observed: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, observed)
         )
     # Revoke again, because a fetch by External Secrets that was in progress may have just created another user.
-    await _remove_role(ctx)
+    await remove_role(ctx)
     return progress_from_removal(_WHAT, decision, remark)
 
 
@@ -105,12 +97,3 @@ def _without_openbao(namespace: str, record: TeardownRecord | None, *, has_child
         return nothing_to_do()
     remedy = users.describe_lock(record.schema)
     return access_unchangeable(_WHAT, f"The order was deleted without revoking its database users. {cause} {remedy}.")
-
-
-async def _remove_role(ctx: DatabaseContext) -> SchemaName | None:
-    """Revokes the leases of the order's role and deletes it. Returns the schema that it has granted."""
-    with naming_the_role(ctx):
-        async with usable_openbao(ctx) as session:
-            granted = await revoke_role(ctx, session)
-            await delete_role(ctx, session)
-    return granted

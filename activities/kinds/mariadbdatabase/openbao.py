@@ -33,9 +33,9 @@ _DEFAULT_STORE = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
 class OpenBaoUnusable(Exception):
     """The work has to continue without OpenBao. It is an exception, so that no journal records that work as done."""
 
-
-class CertificateMissing(OpenBaoUnusable):
-    """The client certificate is missing, which it also is for seconds at each renewal."""
+    def __init__(self, cause: str, *, may_pass: bool = False) -> None:
+        super().__init__(cause)
+        self.may_pass = may_pass
 
 
 @asynccontextmanager
@@ -60,10 +60,10 @@ async def usable_openbao(ctx: DatabaseContext, *, may_skip: bool = False) -> Asy
 
 
 async def require_certificate(ctx: DatabaseContext) -> dict[str, bytes]:
-    """Returns the data of the client certificate's Secret. Raises `CertificateMissing`."""
+    """Returns the data of the client certificate's Secret. Raises `OpenBaoUnusable`."""
     client = decode_secret_data(await ctx.read_once(ctx.management, SECRET, ctx.inputs.order.plane_namespace, CLIENT))
     if not is_issued(client):
-        raise CertificateMissing("the OpenBao client certificate is gone")
+        raise OpenBaoUnusable("the OpenBao client certificate is gone", may_pass=True)
     return client
 
 

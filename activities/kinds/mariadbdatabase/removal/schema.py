@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -13,7 +14,6 @@ from activities.kinds.mariadbdatabase.context import DatabaseContext, new_key_la
 from activities.kinds.mariadbdatabase.openbao import OpenBaoUnusable, usable_openbao
 from activities.kinds.mariadbdatabase.operations import Operation
 from activities.kinds.mariadbdatabase.record import read_record
-from activities.kinds.mariadbdatabase.removal.context import log, possible_users, read_server
 from activities.kinds.mariadbdatabase.revocation import is_sql_forbidden
 from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection import claims
@@ -25,6 +25,8 @@ from workflows.mariadbdatabase.identifiers import SchemaKey, SchemaName
 from workflows.mariadbdatabase.removal import DATABASES, SchemaDisposition
 from workflows.mariadbdatabase.schema_removal import SchemaProgress
 from workflows.reconcile.naming import prefix_claim_name
+
+_log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -83,7 +85,7 @@ async def _labelled_claim(ctx: DatabaseContext) -> str:
 
 async def drop_schema(ctx: DatabaseContext, deleted: DeletedSchema, *, is_revoked: bool) -> SchemaProgress:
     """Drops the schema if the server confirms that it is the order's own, and its users are revoked."""
-    if await read_server(ctx) is None:
+    if await evidence.read_server(ctx) is None:
         return SchemaProgress.DROPPED
 
     async def drop() -> str:
@@ -92,12 +94,12 @@ async def drop_schema(ctx: DatabaseContext, deleted: DeletedSchema, *, is_revoke
 
     fields = {**ctx.log, "schema": deleted.name}
     if not is_revoked:
-        log.warning("schema not dropped because its owner cannot be checked without OpenBao", extra=fields)
+        _log.warning("schema not dropped because its owner cannot be checked without OpenBao", extra=fields)
         return SchemaProgress.NOT_DROPPED
     try:
         result = SchemaDisposition[await ctx.once(Operation(deleted.disposition.name), drop)]
     except OpenBaoUnusable as cause:
-        log.error("the schema was kept: %s", cause, extra=fields)
+        _log.error("the schema was kept: %s", cause, extra=fields)
         return SchemaProgress.NOT_DROPPED
     return SchemaProgress.NOT_DROPPED if result is SchemaDisposition.KEPT else SchemaProgress.DROPPED
 
@@ -120,7 +122,7 @@ async def _drop(ctx: DatabaseContext, session: SessionReader, deleted: DeletedSc
         if not error.closed or await read_record(ctx) is not None:
             raise
         # The database connection rejects this order's roles, and the order has had none, so it created no schema.
-        log.info("nothing to drop, because the order never created a schema: %s", error, extra=fields)
+        _log.info("nothing to drop, because the order never created a schema: %s", error, extra=fields)
         return SchemaDisposition.KEPT
 
     if not dropped and not with_data:
@@ -134,11 +136,11 @@ async def _drop(ctx: DatabaseContext, session: SessionReader, deleted: DeletedSc
     if dropped and deleted.had_children:
         await _clean_up(ctx, session, name, deleted.servers)
     if dropped:
-        log.info("schema dropped", extra=fields)
+        _log.info("schema dropped", extra=fields)
     elif deleted.had_children:
-        log.warning("schema not dropped because its ownership comment is missing", extra=fields)
+        _log.warning("schema not dropped because its ownership comment is missing", extra=fields)
     else:
-        log.info("schema not dropped because it is not owned by this order", extra=fields)
+        _log.info("schema not dropped because it is not owned by this order", extra=fields)
     return SchemaDisposition.RELEASED
 
 
@@ -146,7 +148,7 @@ async def drop_locked_users(ctx: DatabaseContext, deleted: DeletedSchema) -> Non
     """Drops the locked database users that remain after mariadb-operator has dropped their schema."""
 
     async def drop() -> None:
-        db_users = None if ctx.plane_is_gone else await possible_users(ctx)
+        db_users = None if ctx.plane_is_gone else await evidence.possible_users(ctx)
         if db_users is not None and db_users.schema is not None:
             async with usable_openbao(ctx) as session:
                 await _clean_up(ctx, session, db_users.schema, deleted.servers)

@@ -17,7 +17,6 @@ from activities.kinds.mariadbdatabase.context import DatabaseContext, keystone_c
 from activities.kinds.mariadbdatabase.openbao import OpenBaoUnusable, usable_openbao
 from activities.kinds.mariadbdatabase.operations import Operation
 from activities.kinds.mariadbdatabase.removal import schema
-from activities.kinds.mariadbdatabase.removal.context import removal_context
 from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection import claims
 from activities.projection.errors import StepExpired
@@ -105,7 +104,7 @@ async def test_last_attempt_without_the_plane_leaves_time_to_delete_the_children
     attempt: int, is_revoked: bool, hurries: bool
 ) -> None:
     async def check() -> None:
-        ctx = await removal_context(context(MARIADB_DATABASE, over=None))
+        ctx = await DatabaseContext.for_teardown(context(MARIADB_DATABASE, over=None))
         if is_revoked:
             await ctx.finish(Operation.REVOKE)
         with pytest.raises(OpenBaoUnusable, match="in time" if hurries else "certificate"):
@@ -215,7 +214,7 @@ async def test_loss_of_the_schema_is_recorded_although_the_role_is_lost_too() ->
 async def test_schema_that_was_kept_without_openbao_is_dropped_once_openbao_is_back() -> None:
     session = session_with(mock.AsyncMock(return_value=True))
     openbao = SimpleNamespace(session=lambda *_: nullcontext(session))
-    ctx = await removal_context(replace(database_context(), openbao=openbao))
+    ctx = await DatabaseContext.for_teardown(replace(database_context(), openbao=openbao))
     await put(ctx, mariadb(ctx.order))
     deleted = deleted_schema(ctx, SchemaDisposition.DROP, had_children=False)
     for has_certificate, is_revoked, drops in ((False, True, 0), (True, False, 0), (True, True, 1), (True, True, 1)):

@@ -12,14 +12,10 @@ import pytest
 from activities.clients.errors import NotServed
 from activities.kinds.mariadbdatabase import checks, provision
 from activities.kinds.mariadbdatabase.context import DatabaseContext
+from activities.kinds.mariadbdatabase.evidence import possible_users, update_record
 from activities.kinds.mariadbdatabase.openbao import OpenBaoUnusable, usable_openbao
 from activities.kinds.mariadbdatabase.record import TeardownRecord, save_record
 from activities.kinds.mariadbdatabase.removal import access, children, data, replicas, schema
-from activities.kinds.mariadbdatabase.removal.context import (
-    optional_kinds,
-    possible_users,
-    update_record,
-)
 from activities.kinds.mariadbdatabase.servers import ReplicatedServers
 from activities.projection import claims
 from activities.projection.errors import StepObsolete
@@ -238,7 +234,7 @@ async def test_missing_crd_does_not_prove_that_a_database_has_no_users() -> None
     with pytest.raises(NotServed):
         async with usable_openbao(ctx):
             pass
-    assert not optional_kinds(ctx)
+    assert not ctx.optional_kinds
 
 
 @pytest.mark.parametrize(("has_plane", "seconds"), [(False, 0), (False, 600), (True, 0)])
