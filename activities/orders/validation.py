@@ -19,9 +19,9 @@ from workflows.api.kinds import CONTROL_PLANE, LEASE, SECRET, Kind
 from workflows.api.validation.order import ValidatedOrder, validate_order
 from workflows.children.declared import ChildLocation
 from workflows.declaration.kind import DeclaredKinds
+from workflows.declaration.owners import order_labels
 from workflows.reconcile import gates
 from workflows.reconcile.concurrency import run_concurrently
-from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.observed import parse_child
 from workflows.reconcile.order import OrderRef, holder_of
 from workflows.reconcile.payloads import ObservedOrder, StepInput
@@ -117,13 +117,12 @@ class OrderValidator:
         return [lease for lease in leases if (holder := holder_of(lease)) and holder.cluster in own_names]
 
     async def _own_names(self, ref: OrderRef, order: ObservedOrder) -> frozenset[str]:
-        return frozenset(await self._cluster_names.names(ref, order.uid))
+        return (await self._cluster_names.of_order(ref, order.uid)).own if ref.cluster else frozenset({""})
 
     async def _list(self, resource: Kind, namespace: str | None, ref: OrderRef) -> list[Object]:
-        labels = {key: value for key, value in ownership_labels(ref).items() if not key.endswith("-cluster")}
         try:
             listed = await self._clusters.management.list(
-                resource, namespace, labels=labels, metadata_only=resource is SECRET
+                resource, namespace, labels=order_labels(ref), metadata_only=resource is SECRET
             )
         except NotServed:
             return []

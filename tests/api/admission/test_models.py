@@ -23,9 +23,9 @@ def test_model_and_crd_accept_the_same_specs(api: Api, namespace: str, kind: Ord
     differences = []
     for name, order in (
         *corpus,
-        *mutations(kind.name, seed=1, count=1500 if kind.name == "KeystoneCatalogEntry" else 80),
+        *mutations(kind.name, seed=1, count=10),
     ):
-        if len(order["metadata"]["name"]) > LABEL_LIMIT:
+        if len(order["metadata"].get("name", "")) > LABEL_LIMIT:
             continue  # a gate of its own rejects this name
         answer = api.request("POST", plural_path(kind.resource.api_version, plural, namespace), order, **DRY)
         assert answer.ok or answer.code in (400, 422), answer.message

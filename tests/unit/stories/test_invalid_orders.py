@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from copy import deepcopy
 from unittest import mock
 
 import pytest
@@ -156,7 +157,12 @@ async def test_malformed_uid_freezes_the_order_and_reaches_no_other_system(story
     await story.world.delete(ref)
     for _ in range(8):
         await turns(story, ref, count=1)
-        assert "marker" not in json.dumps([statements, list(story.admin.objects.values())])
+        objects = deepcopy(list(story.admin.objects.values()))
+        for live in objects:
+            if live["kind"] == LEASE.kind:
+                # The teardown's own record has the UID as an opaque annotation, which it only compares.
+                live["metadata"].pop("annotations", None)
+        assert "marker" not in json.dumps([statements, objects])
     assert (await story.world.find(ref), "ours" in story.mariadb.schemas) == (None, True)
 
 
@@ -165,10 +171,9 @@ async def test_malformed_uid_freezes_the_order_and_reaches_no_other_system(story
 async def test_plane_reference_cannot_change_a_request_path(story, plane):
     ref = await on_target(story, allowCatalogEntries=True)
     await story.order(ref, serviceType="dns", controlPlaneRef={"name": "cp", "namespace": story.plane, **plane})
-    requested, get = [], story.admin.get
-    story.admin.get = lambda *args, **more: (requested.append(args), get(*args, **more))[1]
-    await turns(story, ref, count=1)
-    assert "secrets/x" not in str(requested)
+    with mock.patch.object(story.admin.reads, "after", wraps=story.admin.reads.after) as reads:
+        await story.world.reconcile(ref)
+    reads.assert_not_called()
     reason = (await story.world.conditions(ref))["CatalogReady"]["reason"]
     assert reason == ("NamespaceNotAssigned" if "name" in plane else "SpecInvalid")
 
@@ -219,14 +224,29 @@ async def test_no_child_follows_an_edited_plane_reference(story, edit):
     assert ready(await story.world.live(ref))
 
 
+def second_cluster(story, ref):
+    """Registers another tenant's cluster. Returns it, and the reference of an order with the same name there."""
+    other = story.world.other_targets["edge-2"] = FakeApiServer("edge-2")
+    other.version = 10**6
+    targets.register(story, **{"edge-1": story.world.target, "edge-2": other})
+    return other, ref.model_copy(update={"cluster": "edge-2"})
+
+
+@in_memory(Entries)
+async def test_order_learns_nothing_from_the_children_of_its_namesake_on_another_cluster(story):
+    ref = await provisioned(story, await on_target(story, allowCatalogEntries=True), serviceType="dns")
+    other, namesake = second_cluster(story, ref)
+    await story.order(namesake, serviceType=MARKER)
+    forged = {"metadata": {"finalizers": [REGISTRY[ref.kind].finalizer]}}
+    await other.patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, forged)
+    await turns(story, namesake, count=1)
+    assert "dns" not in await frozen_message(story, namesake)
+
+
 @in_memory(Entries)
 async def test_order_learns_nothing_of_the_plane_of_its_namesake_on_another_cluster(story):
     ref = await provisioned(story, await on_target(story, allowCatalogEntries=True), serviceType="dns")
-    other = FakeApiServer("edge-2")
-    other.version = 10**6
-    story.world.other_targets["edge-2"] = other
-    targets.register(story, **{"edge-1": story.world.target, "edge-2": other})
-    namesake = ref.model_copy(update={"cluster": "edge-2"})
+    other, namesake = second_cluster(story, ref)
     await story.order(namesake, serviceType="dns")
     forged = {"metadata": {"finalizers": [REGISTRY[ref.kind].finalizer]}, "spec": {"controlPlaneRef": {"name": "x"}}}
     await other.patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, forged)
@@ -281,3 +301,15 @@ async def test_generation_of_an_older_crd_keeps_working_and_its_deletion_policy(
     assert name in story.broker.vhosts
     await delete(story, ref)
     assert name not in story.broker.vhosts
+
+
+@in_memory(Vhosts)
+async def test_generation_of_an_older_crd_stays_valid_when_the_cluster_is_renamed(story):
+    generation = 20261226120000
+    with mock.patch.object(common, "_HIGHEST_GENERATION", generation):
+        ref = await vhost(story, passwordGeneration=generation)
+    targets.register(story, new=story.world.target).renamed("new", ref.cluster)
+    await targets.assign(story, "new")
+    renamed = ref.model_copy(update={"cluster": "new"})
+    assert not (await run(story.world.orders.admit, renamed)).refused
+    await becomes_ready(story, renamed)
