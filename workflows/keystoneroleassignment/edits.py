@@ -22,13 +22,15 @@ def check_not_edited(inputs: StepInput, children: ChildManifests, observed: Obse
 
 def find_edits(inputs: StepInput, children: ChildManifests, observed: Observed) -> Edits:
     """Returns the fields that differ from the children. A field is left out while no child has a value for it."""
-    orders = referenced_orders(claim.current_references(children, observed))
+    references = claim.current_references(children, observed)
+    orders = referenced_orders(references)
     provisioned = {f"{field}.name": name for field, name in orders.items()}
     if role := _searched_name(KORC_ROLE, "role", children, observed):
         provisioned["role"] = role
+    group = _provisioned_group(inputs, children, observed)
     if "userRef" in orders:
         provisioned["group"] = ""
-    elif group := _provisioned_group(inputs, children, observed):
+    elif group or "groupRef" in references:
         provisioned |= {**group, "userRef": ""}
     return differences(inputs.order.spec, provisioned)
 
@@ -38,12 +40,12 @@ def _provisioned_group(inputs: StepInput, children: ChildManifests, observed: Ob
     name = _searched_name(KORC_KEYSTONE_GROUP, "group", children, observed)
     domain = _searched_name(KORC_DOMAIN, "domain", children, observed)
     values = {"group.name": name} if name else {}
-    if domain and not _is_default_domain(inputs, domain):
+    if domain and not _is_default_domain(inputs, name, domain):
         values["group.domainName"] = domain
     return values
 
 
-def _is_default_domain(inputs: StepInput, domain: str) -> bool:
+def _is_default_domain(inputs: StepInput, name: str, domain: str) -> bool:
     """True if an order that omits `group.domainName` may have got this domain as the default."""
     if name_at(inputs.order.spec, "group.domainName"):
         return False
@@ -51,9 +53,10 @@ def _is_default_domain(inputs: StepInput, domain: str) -> bool:
     if domain == plane.admin_domain:
         return "group" in inputs.order.spec
     # The platform team can change the admin domain, which is no edit of the order. A tenant can only have named a
-    # domain that `allowedGroups` names too.
+    # domain that `allowedGroups` names for this group.
     entry = plane.assignment(inputs.ref.namespace, inputs.ref.cluster)
-    return entry is None or all(group.domain_name != domain for group in entry.allowed_groups)
+    allowed = entry.allowed_groups if entry else ()
+    return not any(group.domain_name == domain and name in ("", group.name) for group in allowed)
 
 
 def _searched_name(kind: Kind, suffix: str, children: ChildManifests, observed: Observed) -> str:

@@ -21,6 +21,8 @@ from tests.support.stories.edge_team import (
 )
 from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.tenants import reported
+from tests.support.tenants import prefix
+from workflows.reconcile.naming import ownership_labels
 
 EDITS = {
     "role": (ANNS_ROLE, {"role": "reader"}, "Restore spec.role to 'member'."),
@@ -151,6 +153,24 @@ async def test_edited_order_blocks_the_deletion_of_the_order_that_its_children_u
     await story.run(source, target, count=24)
     assert await story.world.find(target) is None
     assert story.made_by(source) == story.made_by(target) == []
+
+
+@team_test
+async def test_deleting_an_edited_order_leaves_a_grant_that_a_restored_duplicate_has(story):
+    twin = on_edge(GROUP_ROLE.kind, "twin")
+    await story.order(twin, **SPECS[GROUP_ROLE])
+    original = story.admin.objects["roleassignments", story.plane, f"{prefix(GROUP_ROLE)}assignment"]
+    meta = {"name": f"{prefix(twin)}assignment", "namespace": story.plane, "labels": ownership_labels(twin)}
+    story.admin.objects["roleassignments", story.plane, meta["name"]] = {
+        **original,
+        "metadata": {**original["metadata"], **meta, "uid": "twin"},
+    }
+    granted = story.made_by(GROUP_ROLE)
+    await story.change(GROUP_ROLE, "edited", {"group": None, "role": "reader", **pair("bob", "lab")})
+    await story.world.delete(GROUP_ROLE)
+    await story.run(GROUP_ROLE, count=10)
+    assert ("roleassignments", story.plane, original["metadata"]["name"]) not in story.admin.objects
+    assert story.made_by(GROUP_ROLE) == granted
 
 
 @team_test

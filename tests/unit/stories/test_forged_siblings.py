@@ -18,7 +18,8 @@ from tests.support.stories.edge_team import (
 )
 from tests.support.stories.tenants import reported
 from tests.support.tenants import prefix
-from workflows.api.kinds import KORC_USER
+from workflows.api.kinds import KORC_PROJECT, KORC_USER
+from workflows.reconcile.naming import ownership_labels
 from workflows.registry import REGISTRY
 
 
@@ -95,6 +96,14 @@ async def test_user_that_korc_has_replaced_gets_no_role_and_no_authentication_at
         assert (await reported(story, ref))[0] == "WaitingForUser"
 
 
+@team_test
+async def test_child_of_an_order_with_the_same_prefix_does_not_confirm_an_id(story):
+    labels = ownership_labels(SHOP.model_copy(update={"namespace": "another"}))
+    await story.admin.patch(KORC_PROJECT, story.plane, f"{prefix(SHOP)}project", {"metadata": {"labels": labels}})
+    await story.world.reconcile(KEY)
+    assert (await reported(story, KEY))[0] == "WaitingForProject"
+
+
 MALFORMED = {
     "spec": {"spec": {"role": 5, "userName": [], "group": "x", "rotation": 1, "passwordGeneration": "x"}},
     "plane": {"spec": {"controlPlaneRef": "x"}},
@@ -120,8 +129,7 @@ async def test_malformed_siblings_stop_no_step_and_no_teardown(story, part):
                 live[key] = {**live.get(key, {}), **value} if isinstance(value, dict) else value
             story.world.target.objects[place] = live
         await story.run(KEY, ANNS_ROLE, GROUP_ROLE, BOB, count=1)
-    if part == "spec":
-        assert "reports SpecInvalid" in (await reported(story, KEY))[1]
+    assert {"spec": "reports SpecInvalid", "name": "does not exist"}.get(part, "") in (await reported(story, KEY))[1]
 
     for ref in (KEY, ANNS_ROLE):
         await story.world.delete(ref)

@@ -88,6 +88,13 @@ def test_role_is_granted_only_once_all_ids_are_known_and_claimed() -> None:
     assert not decide(REQUEST, seen(ROLE, unreported(USER), PROJECT)).writes
 
 
+def test_role_is_not_revoked_for_a_referenced_child_that_does_not_exist() -> None:
+    elsewhere = project_manifests(order("theirs", cluster="renamed"), PLANE)
+    request = replace(REQUEST, membership=replace(MEMBER, user_children=elsewhere))
+    decision = decide(request, seen(ROLE, USER, PROJECT, ASSIGNMENT, lease()))
+    assert (decision.verdict.reason, decision.writes) == (membership.WAITING_FOR_USER, ())
+
+
 def test_order_holds_one_claim_under_its_current_id() -> None:
     former = lease(GRANT._replace(role=OTHER_ID))
     assert deleted(claim.acquire_lease(ORDER, CHILDREN, GRANT, seen(former))) == [former.metadata.name]
