@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from copy import deepcopy
+from unittest import mock
 
 import pytest
 
+from activities.clients.errors import ClusterError
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.targets import forged_deletion, on_target, passes, turns, write
 from tests.support.stories.vhosts import Vhosts
 from tests.support.vhosts import tags_of
-from workflows.api.kinds import BROKER_VHOST
+from workflows.api.kinds import BROKER_VHOST, SECRET
 from workflows.reconcile.naming import child_prefix
 
 story_test = in_memory(Vhosts)
@@ -124,3 +126,32 @@ async def test_retain_overrides_a_vhost_object_that_would_delete_the_vhost(story
     await write(story, ref, {"spec": {"deletionPolicy": "Everything"}})
     await deleted(story, ref)
     assert story.resources() == ({vhost_of(ref): tags_of(ref)}, {}, set())
+
+
+@pytest.mark.parametrize("plane", ["cp", "missing"])
+@story_test
+async def test_order_in_a_namespace_that_was_never_assigned_sends_no_request_to_the_broker(story, plane):
+    ref = await on_target(story, assigned=False)
+    story.broker.vhosts[vhost_of(ref)] = tags_of(ref)
+    status = {"vhost": vhost_of(ref), "passwordGeneration": 1, "secretName": "mine-credentials"}
+    with mock.patch.object(story.broker, "_answer") as requests:
+        reference = {"name": plane, "namespace": story.plane}
+        await forged_deletion(story, ref, status, deletionPolicy="Delete", controlPlaneRef=reference)
+    assert (await story.world.find(ref), requests.called) == (None, False)
+    assert [name for _, _, name in story.admin.objects if "mine" in name] == []
+
+
+@story_test
+async def test_denied_secret_blocks_neither_the_revocation_nor_the_end_of_the_teardown(story):
+    ref = await served_on_target(story, deletionPolicy="Delete")
+    send = story.world.target._request
+
+    async def request(method, kind, *args, **kwargs):
+        if kind == SECRET:
+            raise ClusterError("reading the Secret", 403, "Forbidden", "no")
+        return await send(method, kind, *args, **kwargs)
+
+    with mock.patch.object(story.world.target, "_request", request):
+        await deleted(story, ref)
+    assert (story.resources(), story.backups.bao) == (({}, {}, set()), {})
+    assert [name for _, _, name in story.admin.objects if "mine" in name] == []
