@@ -32,7 +32,6 @@ from worker.cli.output.show import Advice
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Condition, Model
-from workflows.api.validation.order import is_addressable
 from workflows.children.declared import ChildLocation
 from workflows.declaration.kind import OrderKind
 from workflows.reconcile.order import OrderRef, plane_of
@@ -243,8 +242,7 @@ async def _read_plane(
     management: Cluster, namespace: str, name: str, missing_sections: MissingSections
 ) -> ControlPlane | None:
     with missing_sections.reading(_PLANE_PART):
-        # Replace an empty or invalid name with a placeholder, because it would change the path of the request.
-        if raw := await management.get(CONTROL_PLANE, namespace, name if is_addressable(namespace, name) else "-"):
+        if raw := await management.get(CONTROL_PLANE, namespace, name):
             return ControlPlane.model_validate(raw)
     return None
 
