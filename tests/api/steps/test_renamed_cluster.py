@@ -6,6 +6,7 @@ import asyncio
 import json
 import os
 import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -34,7 +35,7 @@ async def register(world: World, name: str, user: dict[str, str] | None = None) 
     await world.admin.create(SECRET, {"metadata": meta, "data": encoded({"kubeconfig": json.dumps(kubeconfig)})})
 
 
-async def test_cluster_that_is_renamed_as_the_manual_says_keeps_its_orders(world: World) -> None:
+async def test_cluster_that_is_renamed_as_the_manual_says_keeps_its_orders(world: World, tmp_path: Path) -> None:
     await world.plane(clusters=(TARGET, "edge-2"))
     await register(world, TARGET)
     old = await world.ready(cluster=TARGET)
@@ -43,7 +44,7 @@ async def test_cluster_that_is_renamed_as_the_manual_says_keeps_its_orders(world
 
     copy, *_ = pages.commands_under(ROOT / "docs/how-to/target-clusters.md", "Rename a cluster")
     environment = {
-        "HOME": os.devnull,
+        "HOME": str(tmp_path),
         "KUBECONFIG": str(kube.kubeconfig(world.stack, "management")),
         "PATH": f"{kube.tool('kubectl').parent}{os.pathsep}{os.defpath}",
     }

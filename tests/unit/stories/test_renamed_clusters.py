@@ -21,7 +21,7 @@ from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import run, run_attempt
 from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import LEASE
+from workflows.api.kinds import KORC_ENDPOINT, LEASE
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import LifecycleState, PollInput
 from workflows.registry import REGISTRY
@@ -162,6 +162,9 @@ async def test_paused_orders_of_a_renamed_cluster_stay_ready_and_write_nothing(s
         assert (await story.world.reconcile(ref)).made_on == "old"
         assert all(verdict.status for verdict in story.world.verdicts[ref]), story.world.verdicts[ref]
         assert not await (await poll_of(story, ref))()
+    for ref in orders:
+        await story.world.delete(ref)
+        assert (await run(story.world.orders.examine, ref)).made_on == "old"
     assert story.admin.version == before
 
 
@@ -241,7 +244,6 @@ async def test_retained_schema_passes_only_to_an_assigned_namespace_under_a_name
     await delete(story, "old")
     clusters = register(story, new=story.world.target)
     await place(story, "new")
-    await write(story, ref, {"status": {"roleName": "any"}}, "status")
     if assigned:
         await allow(story, "new")
         await passes(story, ref, 3)
@@ -275,6 +277,21 @@ async def test_retained_vhost_is_reclaimed_only_under_a_name_with_evidence(story
         story.world.clusters.keys.clear()
     await settle(story, "new")
     assert ((await story.world.live(ref))["status"]["vhost"] == retained) is has_evidence
+
+
+@in_memory(Entries)
+async def test_value_of_an_older_crd_stays_valid_after_a_rename(story):
+    (ref,) = await provisioned(story)
+    url = "https://dns/$(compute_host)s"
+    await write(story, ref, {"spec": {"endpoints": [{"interface": "public", "url": url}]}})
+    (endpoint,) = (await story.admin.list(KORC_ENDPOINT, story.plane))["items"]
+    await story.admin.patch(
+        KORC_ENDPOINT, story.plane, endpoint["metadata"]["name"], {"spec": {"resource": {"url": url}}}
+    )
+    await rename(story)
+    assert not (await story.world.reconcile(ref)).refused
+    await story.world.delete(ref)
+    assert not (await run(story.world.orders.examine, ref)).order.invalid
 
 
 async def registered_twice(story):

@@ -100,6 +100,16 @@ async def test_outage_moves_no_order_to_the_newer_name_but_the_deletion_of_the_o
 
 
 @clock.virtual
+async def test_evidence_expires_once_the_server_rejects_a_credential():
+    clusters = Registered(old=(one := server()), new=one)
+    names = ClusterNames(clusters, REGISTRY)
+    await names.names(ref("new"), SEEN.uid)
+    await asyncio.sleep(3600)
+    one.authenticated_server.side_effect = ClusterError("reading", 401, "Unauthorized", "")
+    assert await names.names(ref("new"), SEEN.uid) == ("new",)
+
+
+@clock.virtual
 async def test_registration_without_the_namespace_serves_nothing_and_passes_on_children_only_with_evidence():
     clusters = Registered(old=(one := server()), new=one)
     clusters.keys["old"] = {"namespaces": "elsewhere"}
