@@ -279,6 +279,16 @@ async def test_retained_vhost_is_reclaimed_only_under_a_name_with_evidence(story
     assert ((await story.world.live(ref))["status"]["vhost"] == retained) is has_evidence
 
 
+@in_memory(Projects)
+async def test_run_that_remembers_a_previous_name_checks_the_evidence_again(story):
+    (ref,) = await provisioned(story)
+    await rename(story)
+    await story.world.annotate(ref, PAUSED, "true")
+    assert (await run(story.world.orders.admit, ref.under("old"))).found
+    register(story, new=story.world.target)
+    assert (await run(story.world.orders.admit, ref.under("old"))).refused
+
+
 @in_memory(Entries)
 async def test_value_of_an_older_crd_stays_valid_after_a_rename(story):
     (ref,) = await provisioned(story)
