@@ -39,8 +39,19 @@ class Vhosts(Story):
         self.clients: set[str] = set()
         self.delivered: list[tuple[str, dict[str, str]]] = []
         self._foreign: set[str] = set()
+        self._replace_client()
+
+    def _replace_client(self) -> None:
         self._client = mock.patch.multiple(rabbitmq, log_in=self.broker.log_in, management=self.broker.management)
         self._client.start()
+
+    def __getstate__(self) -> dict[str, object]:
+        """Omits the mock, so that the story can have a snapshot. A copy starts its own."""
+        return {name: value for name, value in vars(self).items() if name != "_client"}
+
+    def __setstate__(self, state: dict[str, object]) -> None:
+        vars(self).update(state)
+        self._replace_client()
 
     async def close(self) -> None:
         self._client.stop()
