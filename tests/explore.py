@@ -52,14 +52,15 @@ def explore(kind, seed):
 
 def main():
     parser = argparse.ArgumentParser(prog="python -m tests.explore", description=__doc__)
-    parser.add_argument("--kind", choices=[kind.__name__ for kind in KINDS], help="only stories of this kind")
+    names = [kind.__name__ for kind in KINDS]
+    parser.add_argument("--kind", nargs="+", choices=names, default=names, help="only stories of these kinds")
     parser.add_argument("--first", type=int, default=secrets.randbelow(10**9), help="the first seed (a random one)")
     parser.add_argument("--count", type=int, help="stories of each kind (as many as in `make prove`)")
     given = parser.parse_args()
     failed = 0
     with ProcessPoolExecutor(initializer=logging.disable) as pool:
         for kind, in_ci in KINDS.items():
-            if given.kind not in (None, kind.__name__):
+            if kind.__name__ not in given.kind:
                 continue
             seeds = range(given.first, given.first + (given.count or 10 * in_ci))
             print(f"{kind.__name__}: seeds {seeds.start} to {seeds.stop - 1}", flush=True)

@@ -11,9 +11,11 @@ from tests.support.fakes.rules import MAIN, V2_6, V3_PRE, VERSIONS
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries
 from tests.support.stories.groups import Groups
+from tests.support.stories.intruders import INTRUDED
 from tests.support.stories.left_out import LeftOut
 from tests.support.stories.planes import EditedPlane
 from tests.support.stories.projects import Projects
+from tests.support.stories.restarts import RESTARTED, RestartedDatabases
 from tests.support.stories.services import Services
 from tests.support.stories.sharing import Sharing
 from tests.support.stories.snapshots import begun_test
@@ -34,6 +36,9 @@ KINDS: dict[type[Story], int] = {
     Entries: 20,
     EditedPlane: 8,
     **dict.fromkeys(TWINS, 3),
+    **dict.fromkeys(INTRUDED, 4),
+    **dict.fromkeys(RESTARTED, 1),
+    RestartedDatabases: 6,
 }
 """The number of random stories in CI. `make prove` and `make explore` play ten times as many."""
 KNOWN: dict[str, tuple[type[Story], str, str]] = {
