@@ -71,6 +71,13 @@ async def test_only_the_record_shows_that_the_order_had_children_that_are_now_go
 
 
 @clock.virtual
+async def test_order_without_role_children_or_claim_has_no_record_and_no_schema() -> None:
+    ctx = served_context()
+    assert not await has_written(ctx, update_record(ctx))
+    assert (await schema.find_schema(ctx, has_database=False)).name is None
+
+
+@clock.virtual
 async def test_schema_is_released_with_a_server_that_is_being_deleted() -> None:
     ctx = database_context()
     deleted = deleted_schema(ctx, SchemaDisposition.DROP)

@@ -14,6 +14,7 @@ from workflows.api.kinds import CONTROL_PLANE, DATABASE, LEASE, SECRET
 from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.mariadbdatabase import manifests
 from workflows.mariadbdatabase.identifiers import SchemaKey
+from workflows.registry import REGISTRY
 
 
 async def provisioned(story, **spec):
@@ -149,17 +150,19 @@ async def test_uid_of_a_lost_order_does_not_open_its_schema(story):
     assert not story.mariadb.users
 
 
+@pytest.mark.parametrize("spec", [{"databaseName": "scratch"}, {"controlPlaneRef": {"name": "gone"}}], ids=str)
 @in_memory(Databases)
-async def test_recreated_order_does_not_apply_its_policy_to_the_earlier_schema(story):
+async def test_recreated_order_does_not_apply_its_policy_to_the_earlier_schema(story, spec):
     mine = await provisioned(story, deletionPolicy="Retain")
     status = (await story.world.live(mine))["status"]
     await write(story, mine, {"metadata": {"finalizers": None}})
     await story.world.delete(mine)
     secret = await story.ordering.secret(mine)
     await story.world.target.delete(SECRET, mine.namespace, "mine-credentials", secret["metadata"]["uid"])
-    await story.order(mine, databaseName="scratch", deletionPolicy="Delete")
+    await story.order(mine, databaseName="mine", deletionPolicy="Delete")
+    await write(story, mine, {"spec": spec, "metadata": {"finalizers": [REGISTRY[mine.kind].finalizer]}})
     await write(story, mine, {"status": status}, "status")
-    await passes(story, mine, 3)
+    story.world.target.objects["mariadbdatabases", mine.namespace, mine.name]["metadata"]["generation"] = 1
     await deleted(story, mine)
     assert (list(story.mariadb.schemas), story.mariadb.users) == (["mine"], {})
 
