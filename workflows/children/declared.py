@@ -36,5 +36,5 @@ class ChildDeclaration:
     optional: bool = False
 
     @property
-    def is_delivered_secret(self) -> bool:
+    def is_secret_beside_order(self) -> bool:
         return self.resource == SECRET and self.location is ChildLocation.ORDER

@@ -29,8 +29,7 @@ async def order_service(story):
 @pytest.mark.parametrize("methods", [("GET", "DELETE", "PATCH"), ("DELETE",)])
 @story_test
 async def test_denied_secret_does_not_keep_the_credential_of_a_deleted_order(story, methods):
-    if "GET" not in methods:
-        await order_service(story)
+    await order_service(story)
     in_use = {"metadata": {"finalizers": ["openstack.k-orc.cloud/network"]}}
     for ref in story.all_refs():
         if await story.auth(ref):
