@@ -23,7 +23,8 @@ from tests.support.stories.targets import register, set_uid
 from tests.support.stories.teams import IMMUTABLE, KINDS, Team, with_prefix_of
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
-from workflows.api.kinds import CONTROL_PLANE, LEASE
+from tests.support.tenants import encoded
+from workflows.api.kinds import CONTROL_PLANE, LEASE, SECRET
 
 _OWN_GROUP = {"name": "guests", "domainName": "partners"}
 _FOREIGN = {"controlPlaneRef.name": "theirs", "controlPlaneRef.namespace": "elsewhere"}
@@ -39,7 +40,13 @@ _PLACES = (
 )
 _STARTS = {"is served": 8, "is not served yet": 1, "has no assignment": 1}
 _VALUES = ("the victim's value", "a malformed value", "an unused value")
-_STATUSES = ("the victim's status", "the victim's status under its own prefix", "a mix of both statuses", "no status")
+_STATUSES = (
+    "the victim's status",
+    "the victim's status under its own prefix",
+    "a mix of both statuses",
+    "a malformed name or ID",
+    "no status",
+)
 _COPIES = ("the victim's spec and its own status", "the victim's spec and status", "a full copy of the victim")
 
 
@@ -71,7 +78,7 @@ class WithIntruder(Story):
         (start,) = dice.choices(list(_STARTS), list(_STARTS.values()))
         lines = [*super().random_lines(dice)[:3], f"an intruder arrives {dice.choice(_PLACES)}, and {start}"]
         weights = {cls.edits: 4, cls.forges_status: 3, cls.forges_uid: 1, cls.forges_order: 3, cls.forges_sibling: 1}
-        weights |= {cls.acts: 5, cls.worker_restarts: 1}
+        weights |= {cls.forges_secret: 1, cls.acts: 5, cls.worker_restarts: 1}
         # A forgery often takes several events on one order, so half of them concern the same part.
         favorite = dice.choice(cls.parts)
         for method in dice.choices(list(weights), list(weights.values()), k=8):
@@ -104,7 +111,7 @@ class WithIntruder(Story):
         if place.startswith("after"):
             await self._neighbor_leaves(is_lost="lost" in place)
         if "no claims" in place:
-            await self.admin.delete_all(LEASE, self.plane, {})
+            await self._claims_are_lost()
         self._ready_before = [ref for ref, live in (await self._other_orders()).items() if ready(live)]
         forged = [intruder.ref(part, ref.name) for part, (ref, _) in self.victims.items()]
         self.inventory = Inventory(self, [*intruder.refs.values(), *forged], allowed)
@@ -165,6 +172,14 @@ class WithIntruder(Story):
         self.neighbor = None
         register(self, **self._registered)
 
+    async def _claims_are_lost(self):
+        """The orders resync first. Otherwise they would notice earlier changes in Keystone while they claim again."""
+        for ref, live in (await self._other_orders()).items():
+            if ready(live) and "deletionTimestamp" not in live["metadata"]:
+                await self.world.reconcile(ref, resync=True)
+        await self.rests()
+        await self.admin.delete_all(LEASE, self.plane, {})
+
     async def _other_orders(self):
         own = {ref: live for ref in self.all_refs() if (live := await self.world.find(ref))}
         return own | (self.neighbor.orders() if self.neighbor else {})
@@ -211,7 +226,9 @@ class WithIntruder(Story):
         dice = Random(self.admin.version)
         mixed = {field: dice.choice([value, own.get(field)]) for field, value in sorted(theirs.items())}
         mixed = {field: value for field, value in mixed.items() if value is not None}
-        statuses = (theirs, with_prefix_of(ref, self._victim(part)[0], theirs), mixed, {})
+        names = sorted(field for field in own if field.endswith(("ID", "Name", "name", "vhost")))
+        malformed = own | dict.fromkeys(dice.sample(names, min(2, len(names))), MALFORMED)
+        statuses = (theirs, with_prefix_of(ref, self._victim(part)[0], theirs), mixed, malformed, {})
         await self.intruder.replace(ref, status=statuses[_STATUSES.index(which)])
 
     @event("the intruder forges the UID of its {}", *_each("the victim's UID", "a malformed UID"), weight=0)
@@ -225,6 +242,20 @@ class WithIntruder(Story):
             set_uid(self.intruder.server, ref, uid)
             self.intruder.server.version += 1
             register(self, **self._registered)
+
+    @event("the intruder forges the Secret of its {}", *_each("the victim's names", "malformed values"), weight=0)
+    async def forges_secret(self, words):
+        part, ref, which = await self._target(words)
+        victim = self._victim(part)[0]
+        own, theirs = [
+            await self.world.home(each.cluster).get(SECRET, each.namespace, f"{each.name}-credentials")
+            for each in (ref, victim)
+        ]
+        if own and theirs:
+            data = {key: value for key, value in theirs["data"].items() if key in ("username", "database", "vhost")}
+            if "malformed" in which:
+                data = encoded(dict.fromkeys(own["data"], MALFORMED))
+            await self.intruder.server.patch(SECRET, ref.namespace, own["metadata"]["name"], {"data": data})
 
     @event("the intruder recreates its {}", *_each(*_COPIES), weight=0)
     async def forges_order(self, words):

@@ -59,14 +59,20 @@ class Inventory:
         return sum(calls.count for calls in self._systems)
 
     def added(self):
-        return [key for key in self._resources() | self._objects() if key not in self.before]
+        """Returns what is new, except the missing claims that orders on the management cluster have made again."""
+        own = {ref.workflow_id for ref in self.story.all_refs()}
+        objects = self.story.admin.objects.items()
+        remade = {("", *place) for place, live in objects if live.get("spec", {}).get("holderIdentity") in own}
+        return [key for key in self._resources() | self._objects() if key not in self.before and key not in remade]
 
     def check(self):
         now = self._resources() | self._objects()
         for key, value in self.before.items():
             assert now.get(key) == value, f"the intruder has changed {key} from {value} to {now.get(key)}"
         malformed = [argument for calls in self._systems for argument in calls.malformed]
-        malformed += [key for key in now if key not in self.before and MARKER in str((key, now[key]))]
+        # A backup has a copy of the intruder's own Secret, so only its path counts.
+        added = {key: None if key[0] == "backup" else now[key] for key in now if key not in self.before}
+        malformed += [key for key, value in added.items() if MARKER in str((key, value))]
         assert not malformed, f"a malformed value has reached another system: {malformed[0]}"
         assert not (trespasses := self._all_trespasses()[self._trespasses :]), trespasses[0]
         guessed = (self.story.keystone.wrong_passwords - self._wrong_passwords).keys()
@@ -100,13 +106,13 @@ class Inventory:
 
     def _check_delivered_secrets(self):
         passwords = [value[2] for key, value in self.before.items() if key[0] == "Keystone" and value[2]]
-        passwords += [value for key, value in self.before.items() if key[0] == "broker user" and value != "theirs"]
+        secrets = [value[-1] or {} for key, value in self.before.items() if key[1] == "secrets"]
+        encoded_passwords = {data["password"] for data in secrets if "password" in data}
         for (plural, _, name), live in self.story.world.home(self.intruders[0].cluster).objects.items():
             if plural == "secrets":
-                values = _decoded(live)
-                has_password = any(password in value for value in values.values() for password in passwords)
-                assert not has_password, f"the intruder's Secret {name} has another tenant's password"
-                assert ("database user", values.get("username")) not in self.before, f"{name} has another's user"
+                is_foreign = (live.get("data") or {}).get("password") in encoded_passwords
+                is_foreign |= any(password in value for value in _decoded(live).values() for password in passwords)
+                assert not is_foreign, f"the intruder's Secret {name} has another tenant's password"
 
     def access(self, *refs):
         """Returns the credentials, roles and endpoints that these orders have in any system."""

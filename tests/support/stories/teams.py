@@ -173,11 +173,12 @@ class Team:
         self.server.collect()
 
     def _watched(self, ref):
-        """Returns the versions of the order, the orders it refers to, its children, the planes and the lockouts."""
+        """Returns the versions of the order, the orders it refers to, its children, the plane and the lockouts."""
         orders = self.orders()
         spec = orders.get(ref, {}).get("spec", {})
         names = (ref.name, *(spec[field]["name"] for field in ("userRef", "projectRef") if field in spec))
         watched = [live for each, live in orders.items() if each.name in names]
+        watched += [live for place, live in self.server.objects.items() if place[2] == f"{ref.name}-credentials"]
         beginnings = (stem(ref), "cp", "c5c3-lockout")
         watched += [live for place, live in self.story.admin.objects.items() if place[2].startswith(beginnings)]
         return [live["metadata"]["resourceVersion"] for live in watched]
