@@ -63,9 +63,9 @@ class Compensations:
         # Set this first, so that it names the activity if that fails.
         self.waits_in = activity
         self._outcome = await self._execute(activity, inputs)
-        if not (self._outcome.left or self._outcome.held):
+        if not (self._outcome.remaining or self._outcome.blockers):
             self.waits_in = ""
             return
         self.waits_in = self._outcome.waits_in or activity
-        if self._outcome.blocks:
+        if self._outcome.blocks_later_stages:
             raise _Blocked

@@ -97,7 +97,7 @@ async def test_teardown_completes_although_the_response_to_each_write_is_lost(
             while await world.find(ref) is not None:
                 inputs = await world.removal(ref)
                 removal = await retried(world.steps.remove_project, inputs)
-                if not removal.left:
+                if not removal.remaining:
                     await retried(world.orders.release, inputs)
         assert dropped == {
             "POST domains",

@@ -66,7 +66,7 @@ async def test_overlong_name_that_passed_admission_reports_an_error_and_is_delet
         body = {"metadata": {"finalizers": [KIND.finalizer]}}
         await world.target.patch(KEYSTONE_PROJECT, world.order_ns, name, body)
         await world.delete(ref)
-        assert (await world.torn_down(ref)).left == ()
+        assert (await world.torn_down(ref)).remaining == ()
         assert await world.find(ref) is None
     assert writes(await audit.asked(world.plane_ns)) == []
 
@@ -99,7 +99,7 @@ async def test_overlong_cluster_name_is_reported_is_not_polled_and_does_not_bloc
     body = {"metadata": {"finalizers": [KIND.finalizer]}}
     await world.target.patch(KEYSTONE_PROJECT, world.order_ns, ref.name, body)
     await world.delete(ref)
-    assert (await world.torn_down(ref)).left == ()
+    assert (await world.torn_down(ref)).remaining == ()
     assert (await run(world.orders.examine, ref)).state is LifecycleState.GONE
     # The longest valid name is served and appears in the label.
     await register_only(fits)

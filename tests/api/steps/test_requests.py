@@ -54,7 +54,7 @@ async def test_teardown_proves_keystone_deletes_the_project_and_then_releases_th
         await run(world.orders.release, task)
     asked = await audit.asked(world.plane_ns, world.order_ns)
     print(len(asked), "requests:", *asked, sep="\n  ")
-    assert removal.left == ()
+    assert removal.remaining == ()
     assert await world.find(ref) is None
     assert [f"{one.verb} {one.resource}" for one in asked if one.verb in WRITES] == [
         "create domains", "delete projects", "delete domains", "deletecollection leases", "update keystoneprojects",

@@ -255,7 +255,7 @@ async def test_deletion_waits_for_the_orders_that_refer_to_the_deleted_order(ten
     async def held(order: Order, reason: str, name: str) -> None:
         await order.delete()
         with tenant.untouched():
-            (verdict,) = (await order.tear_down()).held
+            (verdict,) = (await order.tear_down()).blockers
         assert (verdict.type, verdict.reason, verdict.requeue_after) == (order.kind.condition_types[0], reason, 60)
         advice = "They are already being deleted" if name == "grant" else "Delete them first"
         assert f": '{name}'. {advice}" in verdict.message

@@ -61,7 +61,7 @@ async def test_retry_of_a_failed_compensation_is_one_activity_that_repeats_the_e
 
 async def test_compensation_that_does_not_block_holds_the_finalizer_and_is_named_by_the_poll(serve):
     world = DatabaseWorld("waiting-renewal")
-    world.compensations = {STOP: RemovalOutcome(left=("an ExternalSecret",), blocks=False)}
+    world.compensations = {STOP: RemovalOutcome(remaining=("an ExternalSecret",), blocks_later_stages=False)}
     async with serve(world) as flow:
         await delete(flow)
         poll = await flow.settled()
@@ -76,7 +76,7 @@ async def test_compensation_that_does_not_block_holds_the_finalizer_and_is_named
 
 async def test_compensation_that_blocks_keeps_the_later_ones_from_starting(serve):
     world = DatabaseWorld("waiting-revocation")
-    world.compensations = {REVOKE: RemovalOutcome(left=("a user",))}
+    world.compensations = {REVOKE: RemovalOutcome(remaining=("a user",))}
     async with serve(world) as flow:
         await delete(flow)
         await flow.settled()

@@ -26,7 +26,7 @@ CAUSES: dict[str, RemovalOutcome | Exception] = {
 @pytest.mark.parametrize("cause", CAUSES)
 async def test_deletion_hold_is_no_longer_reported_once_it_is_lifted(serve: Serve, cause: str) -> None:
     world = FakeWorld(f"lifted-{cause}")
-    world.remove = RemovalOutcome(held=(HELD,))
+    world.remove = RemovalOutcome(blockers=(HELD,))
     async with serve(world) as flow:
         world.delete()
         await flow.send_signal(run_state=RunState())
@@ -41,7 +41,7 @@ async def test_deletion_hold_is_no_longer_reported_once_it_is_lifted(serve: Serv
         assert cause in explained.message
         assert "grant" not in explained.message + await flow.details()
         assert (await flow.handle.describe()).typed_search_attributes.get(search.REASON) == "Deleting"
-        world.remove = RemovalOutcome(held=(HELD,))
+        world.remove = RemovalOutcome(blockers=(HELD,))
         await flow.resync_now()
         assert world.condition("ProjectReady")["reason"] == HELD.reason
 

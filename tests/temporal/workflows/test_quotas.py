@@ -58,7 +58,7 @@ async def test_condition_stays_during_an_error_and_a_blocked_deletion(serve):
         world.management.refuse.clear()
         world.faults = {}
         await flow.resync_now()
-        world.remove = RemovalOutcome(held=(not_ready("ProjectReady", "ReferencedByRoleAssignments", "Held.", 60),))
+        world.remove = RemovalOutcome(blockers=(not_ready("ProjectReady", "ReferencedByRoleAssignments", "Held.", 60),))
         world.delete()
         await flow.send_signal()
         await until(lambda: world.reasons[0] == "ReferencedByRoleAssignments")

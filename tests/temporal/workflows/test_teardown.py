@@ -160,7 +160,7 @@ async def test_deletion_held_by_a_referring_order_is_polled_every_three_minutes(
     held = Verdict(
         type=reasons.PROJECT_READY, status=False, reason=reason, message="Deletion waits: 'a'", requeue_after=60
     )
-    world.remove = RemovalOutcome(held=(held,))
+    world.remove = RemovalOutcome(blockers=(held,))
     async with serve(world) as flow:
         world.delete()
         await flow.send_signal(run_state=RunState())

@@ -32,7 +32,7 @@ async def test_user_and_project_are_deleted_after_the_outage_but_not_before_the_
     await story.turns(3)
     await force_delete_namespace(story)
     for part in ("user", "project", "role"):
-        assert (await story.world.torn_down(story.part("one", part))).held
+        assert (await story.world.torn_down(story.part("one", part))).blockers
 
     await story.keystone_answers()
     await story.rests()
@@ -58,7 +58,7 @@ async def test_order_blocks_a_deletion_until_keystone_has_confirmed_its_revocati
         await story.others_act()  # K-ORC releases the child before the order has begun to search for its resource
         metas = [live["metadata"] for live in story.admin.objects.values()]
         if any(meta["name"].startswith(f"one-{source}") and REVOKES in meta.get("annotations", {}) for meta in metas):
-            blocked.append(bool((await story.world.torn_down(story.part("one", target))).held))
+            blocked.append(bool((await story.world.torn_down(story.part("one", target))).blockers))
     assert set(blocked) == {True}
     assert story.made_for_orders() == {}
 
@@ -78,9 +78,9 @@ async def test_finished_order_that_was_not_ready_blocks_a_deletion_only_while_it
     for ref in (credential, role):
         await story.delete_order(ref)
     await story.rests()
-    assert (await story.world.torn_down(role)).held
+    assert (await story.world.torn_down(role)).blockers
     await force_delete_namespace(story)
-    assert not (await story.world.torn_down(role)).held
+    assert not (await story.world.torn_down(role)).blockers
 
 
 @story_test

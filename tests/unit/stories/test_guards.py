@@ -130,7 +130,7 @@ async def test_a_credential_that_the_admin_cannot_delete_is_revoked_once_its_use
         user.secret = "set by an administrator"
     await story.delete_order(ref)
     await story.turns(16)
-    assert "restricted application credential" in (await story.world.torn_down(ref)).left[0]
+    assert "restricted application credential" in (await story.world.torn_down(ref)).remaining[0]
     assert story.keystone.wrong_passwords.total() <= 1
 
     if obstacle == "disabled":

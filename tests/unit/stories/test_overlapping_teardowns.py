@@ -107,7 +107,7 @@ async def test_teardown_does_not_wait_for_an_order_that_reports_an_obstacle(stor
     await story.delete("one")
     await set_false(story, "Ready")
     virtual_time = time.monotonic()
-    assert (await story.world.torn_down(story.part("one", "role"))).held
+    assert (await story.world.torn_down(story.part("one", "role"))).blockers
     assert time.monotonic() - virtual_time < 1
 
 
@@ -116,7 +116,7 @@ async def test_ready_order_that_is_not_deleted_blocks_a_deletion_even_while_its_
     (child,) = [key for key in story.admin.objects if key[0] == KORC_APPLICATION_CREDENTIAL.plural]
     del story.admin.objects[child]
     await story.part_is_deleted("role")
-    assert (await story.world.torn_down(story.part("one", "role"))).held
+    assert (await story.world.torn_down(story.part("one", "role"))).blockers
 
 
 @story_test

@@ -27,7 +27,7 @@ async def test_deleted_order_keeps_its_children_while_other_orders_refer_to_it(s
     ref = story.part("one", part)
     await story.delete_order(ref)
     removal = await story.world.torn_down(ref)
-    assert [verdict.reason.startswith("ReferencedBy") for verdict in removal.held] == [True]
+    assert [verdict.reason.startswith("ReferencedBy") for verdict in removal.blockers] == [True]
     leaving = [name for (_, _, name), live in story.admin.objects.items() if "deletionTimestamp" in live["metadata"]]
     assert leaving == [ref.name]
     assert ready(await story.world.live(story.part("one", "credential")))

@@ -222,7 +222,7 @@ async def interrupted_deletion(story):
 
 @in_memory(Databases)
 async def test_slow_deletion_of_a_ready_order_is_reported_and_its_retry_does_not_start_over(story):
-    assert (await interrupted_deletion(story)).left == ("its slow requests to finish",)
+    assert (await interrupted_deletion(story)).remaining == ("its slow requests to finish",)
     await story.ordering.taken_down(story.ref("one"))
     assert story.engine.calls.count("revoke") == 2  # the second is for a fetch during the first
 

@@ -339,7 +339,7 @@ async def test_foreign_probe_is_left_alone_and_blocks_the_deletion_of_a_project_
     # Without a probe the Keystone project could be foreign. It is kept, and the order reports why.
     project = await world.korc.projects.there(name)
     assert "deletionTimestamp" not in project["metadata"]
-    assert world.probe_of(ref) in removal.left[0]
+    assert world.probe_of(ref) in removal.remaining[0]
 
 
 async def test_foreign_project_that_appears_between_read_and_apply_is_not_overwritten(world: World) -> None:

@@ -94,14 +94,14 @@ async def test_deletion_waits_for_referring_assignments_and_then_for_credentials
     before = await world.children()
     audit = Audit(world.stack)
     removal = await remove(world, ref)
-    (verdict,) = removal.held
+    (verdict,) = removal.blockers
     assert (verdict.type, verdict.status, verdict.requeue_after) == ("ProjectReady", False, 60)
     assert verdict.reason == membership.REFERENCED_BY_ASSIGNMENTS
     assert "'a', 'b'" in verdict.message
     assert "'c'" not in verdict.message
     assert "'other'" not in verdict.message
     assert ref.namespace in verdict.message
-    assert removal.left == ()
+    assert removal.remaining == ()
     assert writes(await audit.asked(world.plane_ns, world.order_ns)) == []
     assert (await world.steps.check_removal(await world.removal(ref))) == removal
     # A terminating assignment still holds the deletion.
@@ -110,9 +110,9 @@ async def test_deletion_waits_for_referring_assignments_and_then_for_credentials
         live = await home.get(KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, name)
         assert live is not None
         await home.delete(KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, name, live["metadata"]["uid"])
-    assert "'a'." in (await remove(world, ref)).held[0].message
+    assert "'a'." in (await remove(world, ref)).blockers[0].message
     await home.patch(KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, "a", {"metadata": {"finalizers": None}})
-    held = (await remove(world, ref)).held
+    held = (await remove(world, ref)).blockers
     assert [v.reason for v in held] == [membership.REFERENCED_BY_CREDENTIALS]
     assert "'key'" in held[0].message
     assert await world.children() == before
@@ -230,8 +230,8 @@ async def test_child_that_korc_starts_creating_between_read_and_delete_is_not_de
     inputs = await world.removal(ref)
     removal = await run(Runner(Clusters(meddled, REGISTRATIONS)).remove_project, inputs)
     assert await policy(world, ref) == (None, False)
-    assert "still being created" in removal.left[0]
-    assert (await world.steps.check_removal(inputs)).left == removal.left
+    assert "still being created" in removal.remaining[0]
+    assert (await world.steps.check_removal(inputs)).remaining == removal.remaining
     await world.korc.projects.available(world.project_of(ref))
     await remove(world, ref)
     await world.answer_proofs()
@@ -314,7 +314,7 @@ async def test_children_of_a_vanished_order_are_deleted_unless_the_order_was_rec
     await world.delete(ref)  # it has no finalizer yet
     await retried(world.steps.remove_project, inputs)
     await world.answer_proofs()
-    assert world.project_of(ref) in (await retried(world.steps.remove_project, inputs)).left[0]
+    assert world.project_of(ref) in (await retried(world.steps.remove_project, inputs)).remaining[0]
     await world.korc.projects.let_go(world.project_of(ref))
     await world.answer_proofs()
     assert (await retried(world.steps.remove_project, inputs)) == RemovalOutcome()

@@ -244,7 +244,7 @@ async def test_name_too_long_for_a_label_is_reported_creates_nothing_and_is_dele
     body = {"metadata": {"finalizers": [KIND.finalizer]}}
     await registered.admin.patch(KEYSTONE_SERVICE, ref.namespace, ref.name, body)
     await registered.world.delete(ref)
-    assert (await registered.world.torn_down(ref)).left == ()
+    assert (await registered.world.torn_down(ref)).remaining == ()
     assert await registered.world.find(ref) is None
     asked = await audit.asked(registered.world.plane_ns)
     assert writes(asked) == []

@@ -103,9 +103,9 @@ async def test_without_the_plane_teardown_deletes_the_children_and_releases_the_
     inputs = await registered.world.removal(ref)
     with pytest.raises(ApplicationError):
         await run_attempt(1, registered.through(meddled).remove_registration, inputs)
-    assert (await run_attempt(6, registered.steps.remove_registration, inputs)).left == ()
+    assert (await run_attempt(6, registered.steps.remove_registration, inputs)).remaining == ()
     registered.through(None)
-    assert (await registered.world.torn_down(ref)).left == ()
+    assert (await registered.world.torn_down(ref)).remaining == ()
     assert await registered.world.find(ref) is None
     await registered.eso.release_deleted()
     for kind, item in await registered.children():
@@ -125,7 +125,7 @@ async def test_without_plane_and_secret_store_the_push_secret_is_deleted_with_de
     await registered.world.delete(ref)
     await registered.world.delete_plane()
     # The fake External Secrets is not running, so it holds the object as it would without a store.
-    assert (await registered.world.torn_down(ref)).left == ()
+    assert (await registered.world.torn_down(ref)).remaining == ()
     assert await registered.world.find(ref) is None
     await registered.eso.release_deleted()
     push, fetch = await registered.delivery(ref)
@@ -145,7 +145,7 @@ async def test_without_the_plane_the_backup_is_still_removed_from_openbao(
     await registered.world.delete(ref)
     await registered.world.delete_plane()
     async with registered.eso.playing():
-        assert (await registered.world.torn_down(ref)).left == ()
+        assert (await registered.world.torn_down(ref)).remaining == ()
         assert registered.eso.bao == {}
         push, fetch = await registered.delivery(ref)
         assert push is None
@@ -162,7 +162,7 @@ async def test_foreign_finalizers_are_never_touched(registered: Registered) -> N
     await registered.admin.patch(KEYSTONE_SERVICE, ref.namespace, ref.name, both)
     await registered.world.delete(ref)
     async with registered.playing():
-        while (await registered.world.torn_down(ref)).left:
+        while (await registered.world.torn_down(ref)).remaining:
             pass
     live = await registered.world.live(ref)
     assert live["metadata"]["finalizers"] == ["example.org/hold"]

@@ -102,7 +102,7 @@ async def test_tenants_secret_named_like_a_password_affects_neither_reconciliati
     assert await registered.versions() == before
     await registered.world.delete(ref)
     async with registered.playing():
-        while (await registered.world.torn_down(ref)).left:
+        while (await registered.world.torn_down(ref)).remaining:
             pass
     assert await registered.admin.get(SECRET, registered.world.plane_ns, hostile["name"]) is None
     assert [name for name in await registered.names() if name.startswith("Secret/password")] == []

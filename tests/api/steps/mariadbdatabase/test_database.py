@@ -45,7 +45,7 @@ from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.kind import KIND
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OPENBAO, LifecycleState, RemovalOutcome
+from workflows.reconcile.payloads import OPENBAO, LifecycleState
 
 
 @pytest_asyncio.fixture
@@ -293,7 +293,7 @@ async def test_schema_recreated_by_hand_is_not_dropped_with_the_order(ordering: 
     hold = {"metadata": {"finalizers": ["example.org/hold"]}}
     await ordering.admin.patch(DATABASE, ordering.world.plane_ns, database["metadata"]["name"], hold)
     await ordering.delete(ref)
-    assert (await ordering.world.torn_down(ref)).left
+    assert (await ordering.world.torn_down(ref)).remaining
     live = await ordering.database(ref)
     assert live is not None
     assert live["spec"]["cleanupPolicy"] == "Skip"
@@ -829,7 +829,7 @@ async def test_deletion_waits_for_an_unreachable_server_and_names_the_forced_rev
     before = await ordering.children()
     await ordering.delete(ref)
     ordering.openbao.refuse["revoke"] = UsersNotRevoked("connection refused", 400, transient=True)
-    (left,) = (await ordering.world.torn_down(ref)).left
+    (left,) = (await ordering.world.torn_down(ref)).remaining
     role = manifests.role_name(ref, ordering.world.plane_ns)
     assert f"bao lease revoke -force -prefix database/mariadb/creds/{role}" in left
     assert await ordering.children() == before
@@ -872,7 +872,7 @@ async def test_missing_database_crd_blocks_deletion_only_if_the_plane_issues_cre
     with pytest.raises(NotServed):
         await ordering.world.steps.check_removal(inputs)
     await ordering.admin.patch(CONTROL_PLANE, ordering.world.plane_ns, "cp", {"spec": static})
-    assert (await ordering.world.steps.check_removal(await ordering.inputs(ref))).left == ()
+    assert (await ordering.world.steps.check_removal(await ordering.inputs(ref))).remaining == ()
     await ordering.world.torn_down(ref)
     assert await ordering.find(ref) is None
 
@@ -897,7 +897,7 @@ async def test_role_left_in_openbao_is_logged_only_once_during_a_long_teardown(
     await ordering.delete(ref)
     with caplog.at_level("WARNING"):
         for _ in range(2):
-            assert (await ordering.world.torn_down(ref)).left
+            assert (await ordering.world.torn_down(ref)).remaining
     free: dict[str, Any] = {"metadata": {"finalizers": []}}
     await ordering.admin.patch(DATABASE, ordering.world.plane_ns, held["metadata"]["name"], free)
     while await ordering.find(ref) is not None:
@@ -977,7 +977,7 @@ async def test_order_with_a_name_too_long_for_a_label_is_released_at_once(orderi
     short = await ordering.order(finalizers=(KIND.finalizer,))
     await ordering.delete(short)
     inputs = (await ordering.inputs(short)).model_copy(update={"ref": ref})
-    assert not (await run(ordering.world.steps.remove_database, inputs)).left
+    assert not (await run(ordering.world.steps.remove_database, inputs)).remaining
     assert ordering.openbao.calls == []
 
 
@@ -1008,8 +1008,8 @@ async def test_blocked_deletion_names_the_unready_mariadb(ordering: Ordering) ->
     await set_ready(ordering.admin, MARIADB, namespace, "mariadb", "False", "PodNotReady")
     await ordering.delete(ref)
     removal = await ordering.world.torn_down(ref)
-    assert removal.left[-1].startswith(f"MariaDB {namespace}/mariadb to be Ready (PodNotReady")
-    inputs = (await ordering.inputs(ref)).model_copy(update={"earlier": RemovalOutcome(facts=removal.facts)})
+    assert removal.remaining[-1].startswith(f"MariaDB {namespace}/mariadb to be Ready (PodNotReady")
+    inputs = await ordering.inputs(ref)
     assert await ordering.world.steps.check_removal(inputs) == removal
 
 

@@ -199,7 +199,7 @@ async def test_locked_out_order_is_rejected() -> None:
 @clock.virtual
 async def test_removal_of_a_paused_order_does_not_finish() -> None:
     ctx = with_order(context(over=None), paused="It is paused.")
-    assert (await run(Runner(ctx.clusters).remove_project, ctx.inputs)).left
+    assert (await run(Runner(ctx.clusters).remove_project, ctx.inputs)).remaining
 
 
 @pytest.mark.parametrize("status", [403, 404])

@@ -178,7 +178,7 @@ async def test_only_role_stays_if_the_new_order_would_not_grant_it(story, obstac
         await story.world.annotate(successor, "c5c3.io/paused", "true")
     elif obstacle == "deleted":
         await story.delete_order(successor)
-    assert (await story.world.torn_down(former)).held
+    assert (await story.world.torn_down(former)).blockers
 
 
 # -- revoke -----------------------------------------------------------------------------------------------------------

@@ -171,7 +171,7 @@ async def test_order_that_has_never_had_a_login_leaves_no_claim_on_a_foreign_sch
 
 
 async def waits_for(story):
-    return " ".join((await story.world.torn_down(story.ref("one"))).left)
+    return " ".join((await story.world.torn_down(story.ref("one"))).remaining)
 
 
 @pytest.mark.parametrize("name", ["one", "two"], ids=["Delete", "Retain"])
@@ -185,7 +185,7 @@ async def test_deletion_revokes_first_and_then_asks_a_server_until_it_confirms(s
     await story.delete(name)
     await story.turns(9, 60)
     remains = await story.world.torn_down(story.ref(name))
-    assert (remains.left[0].startswith("mariadb-2 to confirm"), remains.retried) == (True, True)
+    assert (remains.remaining[0].startswith("mariadb-2 to confirm"), remains.retried) == (True, True)
     assert (story.mariadb.users, story.engine.roles, SCHEMA in story.mariadb.schemas) == ({}, {}, True)
     assert story.engine.calls.count("revoke") == 2
 

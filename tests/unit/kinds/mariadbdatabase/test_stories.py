@@ -200,7 +200,7 @@ def test_deletion_reports_a_session_that_locks_the_schema_and_finishes_after_it_
         story.mariadb.schemas[SCHEMA].held = True
         await story.delete("one")
         await story.turns(3)
-        (left,) = (await story.world.torn_down(story.ref("one"))).left
+        (left,) = (await story.world.torn_down(story.ref("one"))).remaining
         assert left.startswith("schema 'invoices' to be dropped: a session is blocking the drop")
         story.mariadb.schemas[SCHEMA].held = False
         await story.world.torn_down(story.ref("one"))
@@ -232,7 +232,7 @@ async def place(story, name="one"):
 
 
 async def waits_for(story, name="one"):
-    (left,) = (await story.world.torn_down(story.ref(name))).left
+    (left,) = (await story.world.torn_down(story.ref(name))).remaining
     return left
 
 

@@ -398,7 +398,7 @@ async def test_end_of_a_user_is_not_confirmed_while_a_node_may_keep_its_connecti
             return "".join(access.message for access in await lockout.passes(8) if not access.done)
         await story.turns(10)
         if act == "delete":
-            return "".join((await story.world.torn_down(story.one)).left) if await story.find("one") else ""
+            return "".join((await story.world.torn_down(story.one)).remaining) if await story.find("one") else ""
         message = (await story.world.conditions(story.one))["VhostReady"]["message"]
         return "" if (await story.status()).get("revokedGeneration") else message
 
