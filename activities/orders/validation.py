@@ -82,12 +82,30 @@ class OrderValidator:
                 if plane.key == order.plane_key:
                     return None
                 original = ControlPlaneRef(name=plane.metadata.name, namespace=namespace)
-        if original is None or original.namespace == order.plane_namespace:
+        if original is None:
+            return await self._plane_of_children(ref, order)
+        if original.namespace == order.plane_namespace:
             return original
         # An order that was taken over from CobaltCore has children without a claim. The claim that was found is then a
         # leftover of an earlier order with this name.
         owner = await ChildPrefix(management, kind, StepInput(ref=ref, order=order)).read_owner()
         return None if owner.is_own else original
+
+    async def _plane_of_children(self, ref: OrderRef, order: ObservedOrder) -> ControlPlaneRef | None:
+        """Returns another ControlPlane in the same namespace whose admin credential the order's children use.
+
+        A teardown under the wrong ControlPlane would find those children, but could not confirm their deletion.
+        """
+        namespace = order.plane_namespace
+        listed = await self._clusters.management.list(CONTROL_PLANE, namespace)
+        planes = [parse_plane_for_namespace(raw, ref.namespace, ref.cluster) for raw in listed["items"]]
+        if all(plane.key == order.plane_key for plane in planes):
+            return None
+        credentials = [child.spec.get("cloudCredentialsRef") for child in await self._children(ref, order)]
+        used = [plane for plane in planes if plane.managed_cred_ref in credentials]
+        if not used or any(plane.key == order.plane_key for plane in used):
+            return None
+        return ControlPlaneRef(name=used[0].metadata.name, namespace=namespace)
 
     async def _children(self, ref: OrderRef, order: ObservedOrder) -> list[Child]:
         """Returns the order's children in its ControlPlane's namespace, under any name of its cluster."""
@@ -132,8 +150,9 @@ class OrderValidator:
 def _may_have_moved(ref: OrderRef, order: ObservedOrder) -> bool:
     """True if the order's `controlPlaneRef` may have been edited since it was provisioned.
 
-    A tenant can forge these signs. That only orphans the order's own children, like removing its finalizer.
+    A tenant can forge the signs of an edit. That only orphans the order's own children, like removing its finalizer.
+    A deleted order is always checked, because its teardown removes the children by which `revoke` finds the access.
     """
-    # A deletion raises the generation too.
-    is_edited = order.generation > (2 if order.deleted else 1)
-    return bool(ref.cluster) and order.finalized and is_edited and (bool(order.deleted) or not order.was_ready)
+    if not ref.cluster or not order.finalized:
+        return False
+    return bool(order.deleted) or (order.generation > 1 and not order.was_ready)

@@ -20,6 +20,7 @@ from tests.support.stories.snapshots import run_begun
 from tests.support.stories.story import ready
 from tests.support.stories.teams import EXCLUDES, IMMUTABLE, KINDS, with_prefix_of
 from tests.support.world import definition
+from workflows.api.kinds import SECRET
 from workflows.registry import REGISTRY
 
 STORIES = {
@@ -191,3 +192,18 @@ def test_every_immutable_field_of_the_crds_is_edited(kind):
         inner = schema["properties"]["spec"]["properties"].get(field, {}).get("properties")
         fields |= {f"{field}.{name}" for name in inner} if inner else {field}
     assert fields == {field for part in KINDS if KINDS[part] == kind.name for field in IMMUTABLE[part]}
+
+
+def test_revoke_ends_the_access_of_an_order_that_is_deleted_under_a_control_plane_without_a_login():
+    async def test(story, ref):
+        secret = await story.admin.get(SECRET, story.plane, "theirs-admin-password-cloud")
+        await story.admin.delete(SECRET, story.plane, secret["metadata"]["name"], secret["metadata"]["uid"])
+        del story.inventory.before["", "secrets", story.plane, secret["metadata"]["name"]]
+        await edit(story, "entry", "serviceType", "foreign", "honest")
+        await edit(story, "entry", "controlPlaneRef.name", "foreign", "honest")
+        await story.world.delete(ref)
+        await story.settles(5)
+        await story.intruder.revoke()
+        assert story.inventory.access(ref) == []
+
+    play("entry", test)
