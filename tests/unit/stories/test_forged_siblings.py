@@ -42,6 +42,14 @@ async def test_forged_user_id_causes_no_authentication_attempt_for_that_user(sto
 
 
 @team_test
+async def test_forged_credential_id_reaches_no_backup(story):
+    await story.forge(KEY, credentialID="marker")
+    for _ in range(4):
+        await story.run(KEY, count=1)
+        assert "marker" not in str(story.backups.bao)
+
+
+@team_test
 async def test_forged_project_id_does_not_change_the_scope_of_a_credential(story):
     before = story.made_by(KEY)
     await story.forge(SHOP, projectID=(await story.world.live(LAB))["status"]["projectID"])
