@@ -121,10 +121,8 @@ class AdmissionReader:
             # not cause more requests.
             lockouts: list[Lockout] = []
             if kind.check_assignment(ref, order.plane_key, admission.plane) is None:
-                # `run_concurrently` waits for both reads even if one fails. Reading the lockouts can transfer a claim,
-                # and that write must not outlast the activity.
                 reads: list[Any] = await run_concurrently(
-                    self._lockouts.read(ref, order, admission.plane), self._namespace_uid(ref, order, order_cluster)
+                    self._lockouts.read(ref, admission.plane), self._namespace_uid(ref, order, order_cluster)
                 )
                 lockouts, namespace_uid = reads
                 order = order.model_copy(update={"namespace_uid": namespace_uid})

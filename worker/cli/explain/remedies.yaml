@@ -439,11 +439,13 @@
           help: Fix the K-ORC error shown in the message. The tenant must then delete and recreate the order.
         RoleAssignmentError:
           meaning: >-
-            K-ORC's RoleAssignment or Group CRD is not installed, a name is invalid, or a Kubernetes API request failed.
+            K-ORC's RoleAssignment or Group CRD is not installed, a name is invalid, an immutable field was edited,
+            or a Kubernetes API request failed.
           who: platform
           help: >-
             Run `c5c3-orders doctor` to check for a missing CRD or RBAC rule. Role assignments require a K-ORC version
-            newer than 2.6.0. If the message reports a problem with a name, the tenant must use a different name.
+            newer than 2.6.0. If the message reports a problem with a name, the tenant must use a different name. If it
+            names a value to restore, the tenant must restore that value.
         ReferencedByApplicationCredentials:
           meaning: >-
             The deletion is blocked because KeystoneApplicationCredentials still need this role. Either it is the user's
@@ -501,7 +503,12 @@
             continues automatically. If Keystone rejects the user's password, rotate it: `c5c3-orders rotate ksuser/NAME
             {scope}`. If Keystone rejects the new credential for another reason, correct the affected field and increase
             `spec.credentialGeneration`. If the user is disabled or a revocation is stuck, ask the platform team.
-        CredentialError: *error
+        CredentialError:
+          meaning: An immutable field was edited, or a Kubernetes API request failed.
+          who: platform
+          help: >-
+            If the message names a value to restore, the tenant must restore that value. Otherwise, run
+            `c5c3-orders doctor` to check for a missing CRD or RBAC rule.
     - conditions: [DeliveryReady]
       reasons:
         WaitingForCredential:

@@ -15,7 +15,7 @@ from activities.orders.lockouts import LockoutReader
 from activities.projection.errors import StepObsolete
 from tests.support import clock
 from tests.support.decisions.databases import plane
-from tests.support.decisions.objects import ORDER, PLANE, inputs
+from tests.support.decisions.objects import ORDER, PLANE
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.steps.admission import NEW, Registered, lockout
 from tests.support.stories.first_order import provisioned
@@ -80,9 +80,9 @@ async def test_lockout_spares_a_control_plane_and_the_same_namespace_on_another_
     clusters = Registered(new=FakeApiServer())
     await clusters.management.create(LEASE, lockout().lease())
     reader = LockoutReader(clusters, ClusterNames(clusters, REGISTRY))
-    assert await reader.read(ORDER, inputs().order, PLANE)
-    assert not await reader.read(NEW, inputs().order, PLANE)
-    assert not await reader.read(ORDER.model_copy(update={"kind": CONTROL_PLANE.kind}), inputs().order, PLANE)
+    assert await reader.read(ORDER, PLANE)
+    assert not await reader.read(NEW, PLANE)
+    assert not await reader.read(ORDER.model_copy(update={"kind": CONTROL_PLANE.kind}), PLANE)
 
 
 @story_test

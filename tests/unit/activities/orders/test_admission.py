@@ -127,7 +127,7 @@ async def test_lockout_follows_a_renamed_cluster_and_spares_other_clusters() -> 
     for cluster in ("", "old", "other"):
         await clusters.management.create(LEASE, lockout(cluster).lease())
     reader = LockoutReader(clusters, ClusterNames(clusters, REGISTRY))
-    assert [each.cluster for each in await reader.read(NEW, inputs(status=STATUS).order, PLANE)] == ["old"]
+    assert [each.cluster for each in await reader.read(NEW, PLANE)] == ["old"]
 
 
 @pytest.mark.parametrize(("holder", "made_on", "labeled"), [(NEW, "", OLD), (OLD, "", NEW), (OLD, "old", OLD)])

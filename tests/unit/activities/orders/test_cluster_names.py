@@ -286,7 +286,7 @@ async def test_lockout_applies_under_every_name_of_its_cluster_and_reading_it_wr
     before = clusters.management.version
     names = ClusterNames(clusters, REGISTRY)
     for name in (order().name, "a-new-order"):
-        assert bool(await LockoutReader(clusters, names).read(order(name, cluster="new"), SEEN, PLANE)) is applies
+        assert bool(await LockoutReader(clusters, names).read(order(name, cluster="new"), PLANE)) is applies
     if revoked:
         expected = {"old", "new"} if applies else {revoked}
         assert await names.of_namespace("openstack", "team-a", revoked) == expected
