@@ -26,7 +26,17 @@ from deploy.local.parts import mariadb, openbao, planes
 from deploy.local.topology import Topology, service_port
 from deploy.openbao.bootstrap import Bootstrap
 from tests.support.audit import requests
-from tests.support.stack.stage import SHARED, TARGET, Object, Placed, Stage, condition, only_in_outages, until
+from tests.support.stack.stage import (
+    SHARED,
+    TARGET,
+    Object,
+    Placed,
+    Stage,
+    condition,
+    only_in_outages,
+    registered_name,
+    until,
+)
 from workflows.api.tenant_store import tenant_store
 from workflows.delivery.database_connections import DatabaseTenant
 
@@ -111,11 +121,11 @@ class Database(Placed):
 
     @property
     def workflow_id(self) -> str:
-        return f"MariaDBDatabase:{self.namespace}/{self.name}" + (f"@{TARGET}" if self.cluster == "target" else "")
+        return f"MariaDBDatabase:{self.namespace}/{self.name}" + (f"@{self.where}" if self.where else "")
 
     @property
     def where(self) -> str:
-        return TARGET if self.cluster == "target" else ""
+        return registered_name(self.cluster)
 
     @property
     def prefix(self) -> str:

@@ -55,6 +55,11 @@ def unique(stem: str) -> str:
     return f"{stem}-{secrets.token_hex(3)}"
 
 
+def registered_name(cluster: str) -> str:
+    """Returns the operator's name for one of the stack's clusters. A further cluster is registered under its own."""
+    return {"management": "", "target": TARGET}.get(cluster, cluster)
+
+
 async def until(
     look: Callable[[], Awaitable[Seen]], holds: Callable[[Seen], bool], seconds: float = PATIENCE, pause: float = 0.2
 ) -> Seen:

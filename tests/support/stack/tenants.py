@@ -18,12 +18,12 @@ from tests.support.stack.services import KORC, RESOURCES, SECRETS, decoded
 from tests.support.stack.stage import (
     CP,
     PATIENCE,
-    TARGET,
     Object,
     Placed,
     Plane,
     Stage,
     condition,
+    registered_name,
     until,
 )
 
@@ -67,11 +67,11 @@ class Ordered(Placed):
 
     def __post_init__(self) -> None:
         self.resource = f"{self.kind.lower()}s.c5c3.io".replace("entrys.", "entries.")
-        self._where = TARGET if self.cluster == "target" else ""
+        self._where = registered_name(self.cluster)
 
     @property
     def workflow_id(self) -> str:
-        return f"{self.kind}:{self.namespace}/{self.name}" + (f"@{TARGET}" if self._where else "")
+        return f"{self.kind}:{self.namespace}/{self.name}" + (f"@{self._where}" if self._where else "")
 
     @property
     def prefix(self) -> str:
