@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing_extensions import override
-
 from tests.support.stories import targets
 from tests.support.stories.snapshots import begun_test
 from tests.support.stories.story import Story, ready
@@ -70,7 +68,6 @@ class EdgeTeam(Tenants):
         restricted = await self.admin.get(SECRET, self.plane, "k-orc-clouds-yaml")
         await self.admin.patch(SECRET, self.plane, "cp-admin-password-cloud", {"data": restricted["data"]})
 
-    @override
     async def holds(self) -> None:
         """The invariants of `Tenants` do not cover groups."""
         await Story.holds(self)

@@ -257,35 +257,23 @@ async def test_a_resource_whose_id_was_never_recorded_is_deleted_after_an_outage
 
 
 @story_test
-async def test_assignment_recreated_with_another_role_revokes_the_former_role_when_it_is_deleted(story):
-    role = story.part("one", "role")
-    await story.part_is_deleted("credential")
+async def test_assignment_recreated_with_another_role_revokes_the_former_role(story):
     await story.role_is_replaced("reader")
-    await story.turns(6)
-    assert "Restore spec.role to 'member'." in (await reported(story, role))[1]
-    assert roles_of(story, "one-user") == ["member"]
-
-    await story.delete_order(role)
-    await story.rests()
-    await story.role_is_replaced("reader")
-    await story.turns(8)
-    assert ready(await story.world.live(role))
+    await story.turns(20)
+    assert ready(await story.world.live(story.part("one", "role")))
     assert roles_of(story, "one-user") == ["reader"]
 
 
 @story_test
-async def test_assignment_recreated_for_another_user_revokes_the_former_users_role_when_it_is_deleted(story):
+async def test_assignment_recreated_for_another_user_revokes_the_former_users_role(story):
     role = story.part("one", "role")
     await story.order(story.part("two", "user"))
     await story.admin.patch(KEYSTONE_ROLE_ASSIGNMENT, role.namespace, role.name, {"metadata": {"finalizers": None}})
     await story.delete_order(role)
     await story.order(role, role="member", userRef={"name": "two-user"}, projectRef={"name": "one-project"})
     story.orders, story.all_refs = (), lambda: [role, story.part("two", "user")]
-    await story.turns(8)
-    assert (roles_of(story, "one-user"), roles_of(story, "two-user")) == (["member"], [])
-    await story.delete_order(role)
-    await story.turns(16)
-    assert (roles_of(story, "one-user"), roles_of(story, "two-user")) == ([], [])
+    await story.turns(24)
+    assert (roles_of(story, "one-user"), roles_of(story, "two-user")) == ([], ["member"])
 
 
 # -- names ------------------------------------------------------------------------------------------------------------

@@ -411,13 +411,13 @@ async def test_journal_and_cluster_name_are_written_only_under_the_guard() -> No
             "create", lambda: put(ctx, PROJECT)
         )
 
-    async def record(ctx: StepContext) -> None:
-        await (await replace(ctx, _journals={}).read_journal("journal", "test")).record("result", True)
+    async def start_wait(ctx: StepContext) -> None:
+        await (await replace(ctx, _journals={}).read_journal("journal", "test")).end_of_wait(timedelta(minutes=1))
 
     ctx = context()
     ctx = replace(ctx, inputs=ctx.inputs.model_copy(update={"ref": order(cluster="edge-1")}))
     assert not await has_written(ctx, replace(ctx, guard=None).record_cluster())
-    for work in (run_once, record, StepContext.record_cluster):
+    for work in (run_once, start_wait, StepContext.record_cluster):
         await writes_only_under_guard(ctx, work)
 
 

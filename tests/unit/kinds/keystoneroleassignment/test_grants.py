@@ -192,7 +192,6 @@ _ONCE_AVOIDED = {
     "the first order is replaced by force beside a duplicate": """
         the second order names the same group; 10 s pass
         the first order is replaced by force with one for that name in the plane's domain; a minute passes
-        the order 'one' is deleted; a minute passes
         """,
     "a restored import is deleted": """
         the first order is lost and restored with status; a minute passes
