@@ -70,9 +70,7 @@ class Inventory:
         for key, value in self.before.items():
             assert now.get(key) == value, f"the intruder has changed {key} from {value} to {now.get(key)}"
         malformed = [argument for calls in self._systems for argument in calls.malformed]
-        # A backup has a copy of the intruder's own Secret, so only its path counts.
-        added = {key: None if key[0] == "backup" else now[key] for key in now if key not in self.before}
-        malformed += [key for key, value in added.items() if MARKER in str((key, value))]
+        malformed += [key for key in now if key not in self.before and MARKER in str((key, now[key]))]
         assert not malformed, f"a malformed value has reached another system: {malformed[0]}"
         assert not (trespasses := self._all_trespasses()[self._trespasses :]), trespasses[0]
         guessed = (self.story.keystone.wrong_passwords - self._wrong_passwords).keys()
