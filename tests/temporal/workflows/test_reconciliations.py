@@ -144,14 +144,15 @@ async def test_search_attributes_and_details_show_what_an_order_waits_for(serve:
         assert len(ours) == 2, "an event only when a value changed"
 
 
-async def test_long_multibyte_texts_do_not_exceed_temporals_limits(serve: Serve) -> None:
+@pytest.mark.parametrize(("length", "reason"), [(253, "ControlPlaneNotFound"), (3000, "SpecInvalid")])
+async def test_long_multibyte_texts_do_not_exceed_temporals_limits(serve: Serve, length: int, reason: str) -> None:
     """Unbounded multi-byte names must not make the server refuse a workflow's commands."""
-    world = FakeWorld("long")
-    world.order(plane="ü" * 3000)
+    world = FakeWorld(f"long-{length}")
+    world.order(plane="ü" * length)
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.settled()
-        assert world.condition("ProjectReady")["reason"] == "ControlPlaneNotFound"
+        assert world.condition("ProjectReady")["reason"] == reason
         world.order()
         world.find = waiting("€" * 20000)
         await flow.send_signal()
