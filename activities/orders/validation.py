@@ -14,7 +14,7 @@ from activities.orders.cluster_names import ClusterNames
 from activities.orders.parsing import parse_order, with_rotation
 from activities.projection.prefix import ChildPrefix
 from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlaneRef, parse_plane_for_namespace
+from workflows.api.controlplane import ControlPlane, ControlPlaneRef, parse_plane_for_namespace
 from workflows.api.kinds import CONTROL_PLANE, LEASE, SECRET, Kind
 from workflows.api.validation.order import ValidatedOrder, validate_order
 from workflows.children.declared import ChildLocation
@@ -63,49 +63,38 @@ class OrderValidator:
     async def _original_plane(self, ref: OrderRef, order: ObservedOrder) -> ControlPlaneRef | None:
         """Returns the ControlPlane that has provisioned the order, if the spec names another one.
 
-        Children do not name their ControlPlane, but the name of a claim is derived from it. So this reveals no
-        ControlPlane that the order has not used.
+        The name of a claim is derived from its ControlPlane, and a K-ORC child names that ControlPlane's admin
+        credential. So this reveals no ControlPlane that the order has not used.
         """
-        kind = self._kinds[ref.kind]
         management = self._clusters.management
-        claims = {
-            (lease["metadata"]["namespace"], lease["metadata"]["name"])
-            for lease in await self._held_leases(ref, order, None)
-        }
-        original = None
-        for namespace in sorted({namespace for namespace, _ in claims}):
-            for raw in (await management.list(CONTROL_PLANE, namespace))["items"]:
-                plane = parse_plane_for_namespace(raw, ref.namespace, ref.cluster)
-                claim = kind.identity.claim(ref, order.model_copy(update={"plane_key": plane.key}), plane)
-                if (namespace, claim) not in claims:
-                    continue
-                if plane.key == order.plane_key:
-                    return None
-                original = ControlPlaneRef(name=plane.metadata.name, namespace=namespace)
-        if original is None:
-            return await self._plane_of_children(ref, order)
-        if original.namespace == order.plane_namespace:
-            return original
-        # An order that was taken over from CobaltCore has children without a claim. The claim that was found is then a
-        # leftover of an earlier order with this name.
-        owner = await ChildPrefix(management, kind, StepInput(ref=ref, order=order)).read_owner()
-        return None if owner.is_own else original
-
-    async def _plane_of_children(self, ref: OrderRef, order: ObservedOrder) -> ControlPlaneRef | None:
-        """Returns another ControlPlane in the same namespace whose admin credential the order's children use.
-
-        A teardown under the wrong ControlPlane would find those children, but could not confirm their deletion.
-        """
-        namespace = order.plane_namespace
-        listed = await self._clusters.management.list(CONTROL_PLANE, namespace)
-        planes = [parse_plane_for_namespace(raw, ref.namespace, ref.cluster) for raw in listed["items"]]
+        leases = await self._held_leases(ref, order, None)
+        claims = {(lease["metadata"]["namespace"], lease["metadata"]["name"]) for lease in leases}
+        planes = [
+            parse_plane_for_namespace(raw, ref.namespace, ref.cluster)
+            for namespace in sorted({order.plane_namespace, *(namespace for namespace, _ in claims)})
+            for raw in (await management.list(CONTROL_PLANE, namespace))["items"]
+        ]
         if all(plane.key == order.plane_key for plane in planes):
             return None
-        credentials = [child.spec.get("cloudCredentialsRef") for child in await self._children(ref, order)]
-        used = [plane for plane in planes if plane.managed_cred_ref in credentials]
+        kind = self._kinds[ref.kind]
+        used = [
+            plane for plane in planes if (plane.namespace, kind.identity.claim(ref, _on(plane, order), plane)) in claims
+        ]
+        # No claim matches if the resource's name was edited too, or if the order was taken over from CobaltCore.
+        used = used or [plane for plane in planes if await self._uses_credential(ref, order, plane)]
         if not used or any(plane.key == order.plane_key for plane in used):
             return None
-        return ControlPlaneRef(name=used[0].metadata.name, namespace=namespace)
+        original = used[-1]
+        if original.namespace != order.plane_namespace:
+            owner = await ChildPrefix(management, kind, StepInput(ref=ref, order=order)).read_owner()
+            if owner.is_own:
+                # The order has children here, so those in the other namespace are an earlier order's leftovers.
+                return None
+        return ControlPlaneRef(name=original.metadata.name, namespace=original.namespace)
+
+    async def _uses_credential(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane) -> bool:
+        children = await self._children(ref, _on(plane, order))
+        return any(child.spec.get("cloudCredentialsRef") == plane.managed_cred_ref for child in children)
 
     async def _children(self, ref: OrderRef, order: ObservedOrder) -> list[Child]:
         """Returns the order's children in its ControlPlane's namespace, under any name of its cluster."""
@@ -145,6 +134,10 @@ class OrderValidator:
         except NotServed:
             return []
         return list(listed["items"])
+
+
+def _on(plane: ControlPlane, order: ObservedOrder) -> ObservedOrder:
+    return order.model_copy(update={"plane_key": plane.key})
 
 
 def _may_have_moved(ref: OrderRef, order: ObservedOrder) -> bool:

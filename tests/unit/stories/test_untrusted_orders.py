@@ -207,3 +207,14 @@ def test_revoke_ends_the_access_of_an_order_that_is_deleted_under_a_control_plan
         assert story.inventory.access(ref) == []
 
     play("entry", test)
+
+
+def test_entry_without_a_type_is_torn_down_although_it_names_a_control_plane_in_another_namespace():
+    async def test(story, ref):
+        await story.intruder.edit(ref, "serviceType", None)
+        await edit(story, "entry", "controlPlaneRef.namespace", "foreign", "honest")
+        await story.world.delete(ref)
+        await story.settles(8)
+        assert (await story.world.find(ref), story.inventory.access(ref)) == (None, [])
+
+    play("entry", test)
