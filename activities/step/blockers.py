@@ -32,7 +32,7 @@ from workflows.reconcile.concurrency import run_concurrently
 from workflows.reconcile.conditions import READY, is_reported_true
 from workflows.reconcile.observed import parse_child
 from workflows.reconcile.payloads import ObservedOrder, StepInput
-from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, not_ready
+from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict, not_ready
 
 _UNDO = (
     "If this deletion was a mistake, you can undo it: pause this order, check that the orders that refer to it still"
@@ -65,8 +65,10 @@ async def _check_reference(ctx: StepContext, kind: OrderKind, reference: Referen
     order = ctx.inputs.order
     key = dict(zip(reference.fields, reference.target_key(name, order.spec), strict=True))
     sources = await list_referring_orders(ctx, reference.source, key)
+    edited = []
     if ctx.inputs.ref.cluster and not reference.target_fields:
-        sources += await _edited_sources(ctx, kind, reference, sources)
+        edited = await _edited_sources(ctx, kind, reference, sources)
+        sources += edited
     if not all(_is_deleted_with_true(source, [READY]) for source in sources):
         # Do not wait, because a source that is not deleted, or that reports an obstacle, will not finish in seconds.
         deadline = 0.0
@@ -88,7 +90,9 @@ async def _check_reference(ctx: StepContext, kind: OrderKind, reference: Referen
     if reference.blocks_if is None or reference.blocks_if(
         name, await list_referring_orders(ctx, reference.target, key)
     ):
-        return _blocked_verdict(ctx, reference, holders)
+        verdict = _blocked_verdict(ctx, reference, holders)
+        # The watcher follows the references in a spec, so no signal comes when an edited source is gone.
+        return verdict.model_copy(update={"requeue_after": WAIT_SECONDS}) if edited else verdict
 
     # The referring orders can use another order instead of this one, so only those that were deleted recently still
     # block its deletion.

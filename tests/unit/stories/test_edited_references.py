@@ -23,6 +23,7 @@ from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.tenants import reported
 from tests.support.tenants import prefix
 from workflows.reconcile.naming import ownership_labels
+from workflows.reconcile.verdict import WAIT_SECONDS
 
 EDITS = {
     "role": (ANNS_ROLE, {"role": "reader"}, "Restore spec.role to 'member'."),
@@ -147,6 +148,8 @@ async def test_edited_order_blocks_the_deletion_of_the_order_that_its_children_u
     for ref in (*others, target):
         await story.world.delete(ref)
     await story.run(*others, target, count=16)
+    (blocker,) = (await story.world.torn_down(target)).blockers
+    assert blocker.requeue_after == WAIT_SECONDS, "no signal comes when an edited order is gone"
     assert f"{source.name!r}. Delete them first." in (await reported(story, target))[1]
 
     await story.world.delete(source)
