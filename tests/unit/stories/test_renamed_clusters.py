@@ -11,6 +11,7 @@ from temporalio.exceptions import ApplicationError
 
 from activities.clients.errors import ClusterError
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.stories import revoke_command
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries, endpoints
 from tests.support.stories.known import in_memory
@@ -20,6 +21,7 @@ from tests.support.stories.targets import NAMESPACE, assign, passes, register, s
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import run, run_attempt
+from worker.cli.output.errors import CommandError
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import KORC_ENDPOINT, LEASE
 from workflows.reconcile.order import OrderRef
@@ -345,3 +347,12 @@ async def test_finalizer_stays_while_a_second_registration_without_evidence_has_
     with pytest.raises(ApplicationError, match="other name, old"):
         await run(story.world.orders.release, inputs)
     assert await story.world.find(holder)
+
+
+@in_memory(Entries)
+async def test_undo_under_the_new_name_points_to_the_name_that_was_revoked(story):
+    await provisioned(story)
+    await rename(story)
+    await revoke_command.command(story, NAMESPACE, cluster="old")
+    with pytest.raises(CommandError, match="--cluster old --undo"):
+        await revoke_command.command(story, NAMESPACE, cluster="new", undo=True)

@@ -116,6 +116,8 @@ async def plan_revocation(
             requested=now,
             other_names=await _other_names(cluster_names, plane_namespace, namespace, cluster),
         )
+        if undo and not (before and before.is_closed):
+            _reject_undo_under_other_name(request, lockouts)
         beside = tuple(other for other in planes if other.namespace == plane_namespace)
         searches = [find_orders(management, kind, request, with_traces=False) for kind in registry]
         by_kind = await asyncio.gather(*searches)
@@ -132,6 +134,17 @@ async def plan_revocation(
     if not any(plan.applies for plan in applying):
         await _require_namespace(clusters, namespace, cluster)
     return applying
+
+
+def _reject_undo_under_other_name(request: Lockout, lockouts: Sequence[Lockout]) -> None:
+    """Raises CommandError if the namespace was revoked under another name of its cluster, which has its own Lease."""
+    for lockout in lockouts:
+        is_beside = lockout.plane_namespace == request.plane_namespace
+        if is_beside and lockout.is_closed and lockout.cluster in request.other_names:
+            raise CommandError(
+                f"nothing was changed: the namespace was revoked under the cluster name {lockout.cluster}. To restore"
+                f" its access, run `{lockout.undo_command}`."
+            )
 
 
 async def _other_names(names: ClusterNames, plane_namespace: str, namespace: str, cluster: str) -> frozenset[str]:

@@ -107,6 +107,17 @@ async def test_orders_with_one_uid_are_duplicates_only_with_evidence(has_evidenc
     assert "previousNames" in check.remedy
 
 
+async def test_rename_in_progress_is_not_reported_as_a_second_registration():
+    server = FakeApiServer()
+    clusters = admission.Registered(old=server, new=server).renamed("new", "old")
+    raw = {"metadata": {"name": "app", "namespace": "team-a", "uid": "same"}, "spec": {}}
+    orders = tuple(order_of(KEYSTONE_PROJECT, name, raw) for name in ("new", "old"))
+    remaining, checks = await targets.deduplicate_orders(
+        clusters, REGISTRY, OrderList(orders=orders, unread=(), answered=True)
+    )
+    assert ([order.cluster for order in remaining.orders], checks) == (["old"], [])
+
+
 @pytest.mark.parametrize(
     ("previous", "expected"),
     [

@@ -75,7 +75,9 @@ async def deduplicate_orders(
                 served.append(order)
             else:
                 copies.add(order.ref)
-                checks[frozenset({older, order.cluster})] = _report_registered_twice(order.cluster, older)
+                # `_check_previous_names` reports a rename that is in progress.
+                if not (await clusters.target(older)).is_declared_same(await clusters.target(order.cluster)):
+                    checks[frozenset({older, order.cluster})] = _report_registered_twice(order.cluster, older)
         for one, other in combinations(served, 2):
             checks.setdefault(frozenset({one.cluster, other.cluster}), _report_same_uid(one, other))
     originals = tuple(order for order in order_list.orders if order.ref not in copies)
