@@ -207,6 +207,7 @@ async def test_teardown_revokes_leases_before_deleting_children_and_retain_keeps
         "delete externalsecrets",
         "delete vaultdynamicsecrets",
         "delete databases",
+        "delete leases",  # the record of the teardown
         "delete secrets",
         "delete leases",  # the claim on the child prefix
     ]
