@@ -12,14 +12,17 @@ import pytest
 
 from deploy.local import kube
 from deploy.local.parts import rabbitmq
+from tests import ROOT
 from tests.support.audit import WRITES, Audit
 from tests.support.command_line import run
+from tests.support.pages import blocks_under
 from tests.support.stack import intruder
 from tests.support.stack.bystander import accepted, credentials_when_ready, tenant_orders
 from tests.support.stack.databases import Witness
 from tests.support.stack.entries import Entry, endpoints
 from tests.support.stack.intruder import as_root, forge, has_data, resync_and_rotate, store_data, write
 from tests.support.stack.kinds import delivered_to, keystone_ids, kind_of
+from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP, LEASES, TARGET, Placed, unique, until
 from tests.support.stack.tenants import Ordered
 from tests.support.stack.vhosts import Vhost, needs_broker
@@ -300,6 +303,21 @@ async def test_catalog_entry_cannot_take_the_type_identity(real_stack, victims, 
     await resync_and_rotate(entry)
     await entry.quiet()
     assert status["serviceID"] not in [row["id"] for row in await real_stack.keystone.services(type="identity")]
+
+
+async def test_catalog_entry_without_a_spec_is_listed_by_the_manual_and_torn_down(
+    real_stack, victims, orders, tmp_path
+):
+    entry = cases(real_stack, victims)["KeystoneCatalogEntry"].order
+    orders.append(entry)
+    status = (await (await entry.place()).is_ready())["status"]
+    await write(entry, {"spec": None})
+    _, listing = blocks_under(ROOT / "docs" / "upgrades.md", "Check what target clusters have reached", "sh")
+    listed = await Shell(real_stack, tmp_path).run(listing.text)
+    assert [TARGET, "team-a", entry.body["spec"]["serviceType"]] in [line.split() for line in listed.splitlines()]
+    await entry.delete()
+    await entry.gone()
+    assert status["serviceID"] not in [row["id"] for row in await real_stack.keystone.services()]
 
 
 async def test_deleting_an_order_with_a_foreign_schema_and_a_missing_plane_revokes_no_foreign_user(victim, mine):
