@@ -97,7 +97,7 @@ async def test_claim_that_has_outlasted_its_schema_opens_no_foreign_schema(real_
         generator = (GENERATORS, f"{order.prefix}-credentials")
         await ground.patch(*generator, {"metadata": {"finalizers": ["example.com/hold"]}})
         await order.delete()
-        await until(order.claims, lambda claims: all("-prefix-" in one["metadata"]["name"] for one in claims))
+        await until(order.claims, lambda claims: not any("c5c3-claim-" in one["metadata"]["name"] for one in claims))
         await real_stack.delete("management", CERTIFICATES, ground.namespace, CLIENT)
         await real_stack.delete("management", "secrets", ground.namespace, CLIENT)
         await order.resync()
