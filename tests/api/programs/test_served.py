@@ -47,7 +47,8 @@ async def test_order_becomes_ready_within_its_budget_of_history_events_and_api_r
         asked.sort(key=lambda one: one.at)
         until_ready = next(i for i, one in enumerate(asked, 1) if one.resource == "keystoneprojects/status")
         assert events <= 90
-        assert until_ready <= 19, [str(one) for one in asked]
+        # On a target cluster, the admission also looks for claims under the cluster's other names.
+        assert until_ready <= (20 if cluster else 19), [str(one) for one in asked]
         assert [one for one in asked[until_ready:] if one.verb in WRITES] == []
 
 
