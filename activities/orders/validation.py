@@ -1,6 +1,6 @@
 """Validates and parses an order, and reads what `workflows.api.validation` needs to know about its past.
 
-A valid order that is Ready, or was never edited, causes no request here.
+A valid order that is Ready, or was never edited, causes no request here until it is deleted on a target cluster.
 """
 
 from __future__ import annotations
