@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 
+import pymysql
 import pytest
 
 from deploy.local import stack
@@ -18,6 +19,8 @@ from tests.support.stack.stage import condition, unique, until
 pytestmark = [pytest.mark.prove, pytest.mark.timeout(1500)]
 
 DELAY = 0.35
+CLOSED_BY_THE_SERVER = (1927, 2006, 2013)
+"""The errors that a client gets when its connection is killed."""
 
 
 @pytest.fixture
@@ -49,11 +52,21 @@ async def rotate_now(plane, order):
     assert accepted == (False, True), order.workflow_id
 
 
+async def delivered_password_works(order):
+    """A rotation also closes the connections of the old user, which can include the one of this check."""
+    try:
+        return await order.logs_in(await order.delivered())
+    except pymysql.err.OperationalError as error:
+        if error.args[0] not in CLOSED_BY_THE_SERVER:
+            raise
+        return False
+
+
 async def is_never_ready_with_a_revoked_password(order):
     """Checks the order until it is cancelled. An unchanged version shows that the status was Ready all the while."""
     while True:
         before = await order.live()
-        is_accepted = await order.logs_in(await order.delivered())
+        is_accepted = await delivered_password_works(order)
         is_unchanged = (await order.live())["metadata"]["resourceVersion"] == before["metadata"]["resourceVersion"]
         assert is_accepted or not is_unchanged or condition(before, "Ready")["status"] != "True"
         await asyncio.sleep(0.5)
