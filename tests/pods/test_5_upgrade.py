@@ -21,6 +21,13 @@ def secrets(cluster):
     return [cluster.secret(name.partition("/")[2]) for name in ORDERS]
 
 
+def secrets_after_resync(cluster):
+    """External Secrets may fetch a database credential twice in a row. The resync delivers the second one."""
+    for name in ORDERS:
+        cluster.sh(f"c5c3-orders resync {name} -n books --timeout 4m", as_tenant=True)
+    return secrets(cluster)
+
+
 async def runs_only(cluster, tag):
     def tags():
         return {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in cluster.pods()}
@@ -46,9 +53,7 @@ async def check_access_and_data(cluster):
 
 
 async def check_kept_and_rotated(cluster, before):
-    for name in ORDERS:
-        cluster.sh(f"c5c3-orders resync {name} -n books --timeout 4m", as_tenant=True)
-    assert secrets(cluster) == before
+    assert secrets_after_resync(cluster) == before
     await check_access_and_data(cluster)
     for name in ORDERS:
         cluster.sh(f"c5c3-orders rotate --now {name} -n books --timeout 4m", as_tenant=True)
@@ -79,7 +84,7 @@ async def test_previous_release_provisions_a_team_and_a_service(cluster):
 
 
 async def test_upgrade_keeps_the_credentials_and_can_rotate_them(cluster):
-    before = secrets(cluster)
+    before = secrets_after_resync(cluster)
     cluster.sh(f"c5c3-orders openbao setup-policies --minimal {optional.LOGIN}")
     cluster.install(optional.VALUES)
     await runs_only(cluster, image.TAG)
@@ -88,7 +93,7 @@ async def test_upgrade_keeps_the_credentials_and_can_rotate_them(cluster):
 
 
 async def test_rollback_keeps_the_credentials_and_can_rotate_them(cluster):
-    before = secrets(cluster)
+    before = secrets_after_resync(cluster)
     cluster.helm("rollback", "--wait")
     await runs_only(cluster, image.PREVIOUS)
     await check_kept_and_rotated(cluster, before)
