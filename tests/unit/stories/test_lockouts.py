@@ -392,6 +392,28 @@ async def test_unresponsive_worker_and_a_failed_lockout_pass_are_reported(story,
 
 
 @story_test
+async def test_doctor_reports_access_as_revoked_only_after_the_first_pass(story, monkeypatch):
+    during_the_pass = []
+
+    async def list_and_run_doctor(kind, *args, **options):
+        if kind == KORC_USER and not during_the_pass:
+            during_the_pass.extend(await doctor.checks(story.admin))
+        return await list_objects(kind, *args, **options)
+
+    list_objects = story.admin.list
+    await command(story)
+    monkeypatch.setattr(story.admin, "list", list_and_run_doctor)
+    await one_pass(story)
+    (check,) = during_the_pass
+    assert "but is not complete: the worker has started" in check.text
+    assert check.remedy.endswith("c5c3-orders revoke team-a --plane openstack/cp")
+
+    await revoked(story)
+    (check,) = await doctor.checks(story.admin)
+    assert check.text.endswith("the provisioned access is revoked")
+
+
+@story_test
 async def test_suggested_undo_reaches_the_same_cluster(story, capsys):
     with given_options("--context=prod eu"):
         await command(story)

@@ -35,7 +35,11 @@ def _check(lockout: Lockout) -> Check:
     if lockout.report is None:
         return warn(AREA, f"{subject}, but no worker has responded", "check the watcher and worker logs")
     left = [f"{access.order} ({access.what})" for access in lockout.report.accesses if not access.done]
-    if problem := lockout.report.trouble or join_truncated(left):
+    problem = lockout.report.trouble or join_truncated(left)
+    if not problem and lockout.phase is LockoutPhase.TAKING:
+        # The report has no entries until the worker's first pass has finished.
+        problem = "the worker has started, and has not reported a result yet"
+    if problem:
         remedy = f"run the command again for details: {command}{lockout.plane_option}"
         return warn(AREA, f"{subject}, but is not complete: {problem}", remedy)
     if lockout.undo:
