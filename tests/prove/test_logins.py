@@ -6,16 +6,19 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from datetime import UTC, datetime
 
 import pytest
 import pytest_asyncio
 
+from activities.kinds.mariadbdatabase.context import _YOUNGEST_REISSUED
 from deploy.local import kube
 from deploy.local.parts import openbao, stores
 from tests.support.stack.client import logging_in, new_database, refreshed, replica_down, rotated
 from tests.support.stack.databases import Database
 from tests.support.stack.services import Service, account
 from tests.support.stack.stage import Stage, until
+from workflows.api.openbao import CLIENT
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -76,6 +79,13 @@ async def outlived(database: Database) -> None:
     await asyncio.sleep(LIFETIME / 2)
 
 
+async def wait_until_certificate_can_be_reissued(database: Database) -> None:
+    """The worker does not reissue a client certificate in its first minutes, which outlast `LIFETIME`."""
+    secret = await database.estate.get("secrets", CLIENT)
+    age = datetime.now(UTC) - datetime.fromisoformat(secret["metadata"]["creationTimestamp"])
+    await asyncio.sleep((_YOUNGEST_REISSUED - age).total_seconds())
+
+
 async def test_rotations_fail_no_database_login_and_keystone_logins_fail_only_by_refusal(
     service: Service, database: Database
 ) -> None:
@@ -133,11 +143,13 @@ async def test_logins_keep_working_while_a_replica_is_down_longer_than_a_credent
     assert (keystone.failures, mariadb.failures) == ([], [])
 
 
+@pytest.mark.timeout(1500)
 async def test_logins_keep_working_through_a_renewal_of_openbaos_ca(
     real_stack: Stage, service: Service, database: Database
 ) -> None:
     """The stores get new certificates by hand, as the operating page describes. The orders' certificate does not."""
     here = real_stack.stack
+    await wait_until_certificate_can_be_reissued(database)
     async with short_lived(database), logging_in("renewed authority", service, database) as (keystone, mariadb):
         async with real_stack.without("openbao"):
             openbao.authority_pair(here).certificate.unlink()

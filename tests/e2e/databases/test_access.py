@@ -70,6 +70,7 @@ async def test_order_that_is_restored_with_its_status_gets_no_login_for_its_succ
         await kube.apply(real_stack.stack, "management", [database, paused])
         await kube.patch(real_stack.stack, "management", ORDERS, "team-a", order.name, {"status": status}, "status")
         await order.annotate(**{"c5c3.io/paused": None})
+        await until(order.handle.describe, lambda run: run.close_time is None)
         await order.resync()
         assert await ground.role(order.role) is None
         await order.reads("DatabaseReady", "DatabaseCollision")

@@ -11,14 +11,15 @@ from pathlib import Path
 import pytest
 
 from deploy.local import kube
-from deploy.local.parts import rabbitmq
+from deploy.local.parts import rabbitmq, stores
 from deploy.local.provide import rabbitmq as installed
 from tests import ROOT
 from tests.support.command_line import closed_port, found, run
 from tests.support.pages import Block, blocks
 from tests.support.stack.shell import Shell
-from tests.support.stack.stage import Stage, until
+from tests.support.stack.stage import Stage, condition, until
 from tests.support.stack.vhosts import Bus, bus_of, closed, connect, is_open, needs_broker, opens
+from workflows.api.tenant_store import TENANT_STORE
 
 pytestmark = [pytest.mark.timeout(900), needs_broker]
 
@@ -137,6 +138,11 @@ async def test_doctor_prints_working_commands_for_a_broker_that_it_cannot_reach(
 
 async def test_doctor_warns_of_a_broker_with_fewer_nodes_than_replicas(bus, tmp_path):
     subject = f"RabbitmqCluster {bus.ground.namespace}/"
+    # The store of a new ControlPlane waits for its certificate, and the doctor fails until then.
+    await until(
+        lambda: bus.ground.get(stores.STORES["SecretStore"], TENANT_STORE),
+        lambda store: condition(store, "Ready").get("status") == "True",
+    )
     healthy = await run(bus.stage.stack, "doctor", "-o", "json")
     await bus.edit_cluster({"spec": {"replicas": 3}})
     split = await run(bus.stage.stack, "doctor", "-o", "json")
