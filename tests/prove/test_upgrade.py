@@ -26,6 +26,7 @@ from tests.support.upgrades.installing import (
     RELEASE_0_5,
     RELEASE_0_6,
     RELEASE_0_7,
+    RELEASE_0_8,
     install,
     installed,
     second_worker,
@@ -37,7 +38,7 @@ from tests.support.upgrades.round_trip import upgrade_and_roll_back
 pytestmark = pytest.mark.timeout(1800)
 
 
-@pytest.mark.parametrize("commit", [RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7])
+@pytest.mark.parametrize("commit", [RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8])
 async def test_orders_are_served_unchanged_after_an_upgrade_and_a_rollback(real_stack, tmp_path, commit):
     await upgrade_and_roll_back(real_stack, commit, tmp_path)
 
@@ -63,7 +64,7 @@ async def test_project_that_had_quotas_is_reconciled_after_a_rollback_to_0_7(rea
 
 
 @needs_broker
-@pytest.mark.parametrize("commit", [RELEASE_0_7, PREVIOUS])
+@pytest.mark.parametrize("commit", [RELEASE_0_7, RELEASE_0_8, PREVIOUS])
 @pytest.mark.parametrize("change", ["upgrade", "rollback", "both releases side by side"])
 async def test_open_teardowns_finish_and_leave_nothing(real_stack, tmp_path, change, commit):
     """The controllers are down, so each teardown waits partway. 0.7.0 restarts those that it cannot replay."""

@@ -17,7 +17,7 @@ from tests.support.stack.api_servers import needs_linux
 from tests.support.stack.quota_services import assign
 from tests.support.stack.stage import PLANES, condition, registered_name, unique, until
 from tests.support.stack.vhosts import needs_broker
-from tests.support.upgrades.installing import CHECKOUT, PREVIOUS, install, installed
+from tests.support.upgrades.installing import CHECKOUT, RELEASE_0_8, install, installed
 
 pytestmark = [pytest.mark.timeout(900), needs_broker, needs_linux]
 
@@ -156,13 +156,13 @@ async def test_quotas_work_after_the_admin_moves_to_another_project(cloud, site)
         await site.follow(f"c5c3-orders plane update {site.key} --credential --os-cloud admin")
 
 
-async def test_upgrade_sends_nothing_and_the_rollback_steps_lower_no_quota(cloud, site, tmp_path_factory):
+async def test_upgrade_from_0_8_sends_nothing_and_the_rollback_steps_lower_no_quota(cloud, site, tmp_path_factory):
     stage, large = site.stage, site.tenant
     (rollback,) = blocks_under(ROOT / "docs" / "upgrades.md", "From 0.9.0 to 0.8.0", "sh")
 
     async with site.team() as guest, existing_project(stage, guest.name):
         guest.project.spec["existing"] = True
-        async with installed(stage, PREVIOUS, tmp_path_factory.mktemp("previous")) as release:
+        async with installed(stage, RELEASE_0_8, tmp_path_factory.mktemp("previous")) as release:
             quotas = ("--quota", "compute.cores=10", "--quota", "compute.ram=512")
             await release.run(stage, "plane", "assign", site.key, "team-a", "--project", guest.name, *quotas)
             await guest.ready()

@@ -14,7 +14,7 @@ from tests.support.stack.services import account
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import condition, unique, until
 from tests.support.stack.tenants import allowing
-from tests.support.upgrades.installing import CHECKOUT, PREVIOUS, install, installed
+from tests.support.upgrades.installing import CHECKOUT, RELEASE_0_8, install, installed
 
 pytestmark = pytest.mark.timeout(1200)
 PAGE = ROOT / "docs" / "how-to" / "retire-a-role.md"
@@ -216,10 +216,10 @@ async def test_rotate_now_reports_a_credential_that_lists_a_deleted_role(real_st
     assert "all older credentials are revoked" in await shell.run(rotate_now)
 
 
-async def test_upgrade_rotates_only_a_credential_that_records_a_removed_role(
+async def test_upgrade_from_0_8_rotates_only_a_credential_that_records_a_removed_role(
     real_stack, role, tenants, register, tmp_path
 ):
-    async with installed(real_stack, PREVIOUS, tmp_path):
+    async with installed(real_stack, RELEASE_0_8, tmp_path):
         (changed, assignment), (unchanged, _) = await team_with(tenants, role), await team_with(tenants, role)
         service = await service_with(register, role)
         await assignment.delete()

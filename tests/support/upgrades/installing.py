@@ -23,8 +23,9 @@ from tests.support.deploy.openbao import contents
 from tests.support.stack.stage import PLANES, Object, Stage
 from tests.support.worker.program import Program, free_port
 
-PREVIOUS = "ae5e556d"
+PREVIOUS = "f37c5d4e"
 """A rollback to this release is supported."""
+RELEASE_0_8 = "ae5e556d"
 RELEASE_0_7 = "3ba19da1"
 RELEASE_0_6 = "7afbcbf1"
 RELEASE_0_5 = "e51107b6"
