@@ -67,11 +67,18 @@ class ClusterOutage(ClusterError):
 
 
 class Overloaded(ClusterError):
-    """The API server has requested a pause, which lasts for another `seconds`."""
+    """The API server has requested a pause, which lasts for another `seconds`.
 
-    def __init__(self, context: str, seconds: float) -> None:
-        super().__init__(context, 429, "TooManyRequests", "the API server has requested a pause (Retry-After)")
+    kind_fault  the server's message, if the pause applies to only one kind
+    """
+
+    def __init__(self, context: str, seconds: float, kind_fault: str = "") -> None:
+        message = "the API server has requested a pause (Retry-After)"
+        if kind_fault:
+            message += f" for this kind: {kind_fault}"
+        super().__init__(context, 429, "TooManyRequests", message)
         self.seconds = seconds
+        self.kind_fault = kind_fault
 
 
 class Conflict(ClusterError):

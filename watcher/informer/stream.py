@@ -116,6 +116,11 @@ class Stream:
         return self._trouble.message
 
     @property
+    def is_denied(self) -> bool:
+        """True if the current problem is a rejected credential or a missing permission."""
+        return bool(self.trouble) and self._trouble.category.startswith(("401", "403"))
+
+    @property
     def _metric_labels(self) -> dict[str, str]:
         return {"cluster": metrics.cluster_label(self.cluster.name), "kind": self.kind.kind}
 

@@ -27,6 +27,7 @@ class RetryAfterPauses:
 
     def __init__(self) -> None:
         self._until: dict[Kind | None, float] = {}
+        self._messages: dict[Kind | None, str] = {}
 
     def record(self, kind: Kind, error: ClusterError, retry_after: str) -> bool:
         """Starts the pause that the header `Retry-After` requests, in seconds or as a date. False if there is none."""
@@ -36,6 +37,7 @@ class RetryAfterPauses:
         concerns_whole_server = error.status in (429, 503) and _CACHE_NOT_READY not in str(error)
         scope = None if concerns_whole_server else kind
         self._until[scope] = max(self._until.get(scope, 0.0), time.monotonic() + min(seconds, _LONGEST_SECONDS))
+        self._messages[scope] = error.message
         return True
 
     async def wait(self, kind: Kind, context: str, started_at: float) -> None:
@@ -51,7 +53,7 @@ class RetryAfterPauses:
             # Add jitter, so that the waiting requests are not all sent at the same moment.
             seconds = (until - now) * random.uniform(1, 1.1)
             if until > started_at + PATIENCE_SECONDS:
-                raise Overloaded(context, seconds)
+                raise Overloaded(context, seconds, self._messages[kind] if until == self._until.get(kind) else "")
             await asyncio.sleep(seconds)
 
 

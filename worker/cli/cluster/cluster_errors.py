@@ -1,6 +1,6 @@
 """Words the failures that affect every request to an API server, with their cause and the next step."""
 
-from activities.clients.errors import ClusterError
+from activities.clients.errors import ClusterError, Overloaded
 
 
 def describe(error: ClusterError) -> str:
@@ -23,6 +23,8 @@ def describe(error: ClusterError) -> str:
     # The remaining messages name the request, because the server may have acted on it.
     if error.status == 0:
         return f"no response while {error.context}: {error.message}. {check_address}"
+    if isinstance(error, Overloaded) and error.kind_fault:
+        return str(error)
     if error.status in (429, 502, 503, 504):
         return f"{error}. The API server is overloaded or unavailable, so try again later"
     if error.reason == "Unreadable":
