@@ -51,6 +51,12 @@ class PlaneViews:
             self._views[key] = changes.digest([self._life, self._order_facts(ref)])
         return self._views[key]
 
+    def allows(self, ref: OrderRef) -> bool:
+        """True if the plane allows the order's namespace, so that the order is not frozen."""
+        entries, allowed = self._namespace_entries(ref.namespace)
+        plane = with_namespace_lists(self.plane, map(NamespaceAssignment.model_validate, entries), allowed)
+        return self._registry[ref.kind].check_assignment(ref, plane.key, plane) is None
+
     def changed(self, before: PlaneViews, orders: Iterable[OrderRef]) -> frozenset[OrderRef]:
         """Returns those of the `orders` whose view of this version of the plane differs from their view of `before`."""
         if (self._life, self._shared, self.plane.spec) == (before._life, before._shared, before.plane.spec):
