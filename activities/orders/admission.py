@@ -21,7 +21,7 @@ from activities.step.options import StepOptions
 from workflows.api.controlplane import ControlPlane, parse_plane_for_namespace
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.lockout import Lockout
-from workflows.api.validation.order import has_identity, is_addressable
+from workflows.api.validation.order import is_addressable
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.reconcile import gates
 from workflows.reconcile.concurrency import run_concurrently
@@ -40,7 +40,7 @@ _log = logging.getLogger(__name__)
 class OrderReadResult(NamedTuple):
     """An order as it was read, with its body and its cluster. Those two are None if the order counts as gone.
 
-    raw  the body as it is stored, for updating the order. Read its values from `admission.order`, which is validated
+    raw  the body, for updating the order. Read its values from `admission.order`, which is validated on any cluster
     """
 
     admission: AdmissionResult
@@ -77,9 +77,6 @@ class AdmissionReader:
         raw = await order_cluster.get(kind.resource, ref.namespace, ref.name)
         if raw is None:
             return OrderReadResult(AdmissionResult(state=LifecycleState.GONE))
-        if not _is_requested_order(ref, raw):
-            _log.warning("skipped: the cluster returned malformed metadata", extra={"order": ref.workflow_id})
-            return not_served
         if not self._kinds.manages(ref.kind, raw):
             _log.info("skipped: not managed by this installation", extra={"order": ref.workflow_id})
             return not_served
@@ -180,11 +177,6 @@ class AdmissionReader:
         if ref.kind == CONTROL_PLANE.kind:
             return parse_plane_for_namespace(raw, ref.namespace, ref.cluster)
         return await plane_of_tenant(management, self._kinds, raw, ref.namespace, ref.cluster)
-
-
-def _is_requested_order(ref: OrderRef, raw: Object) -> bool:
-    """True if the body is the order that was requested. A tenant's API server can return anything."""
-    return has_identity(raw) and (raw["metadata"]["namespace"], raw["metadata"]["name"]) == (ref.namespace, ref.name)
 
 
 def with_refusal(

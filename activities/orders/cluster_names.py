@@ -205,13 +205,10 @@ class ClusterNames:
         try:
             async with asyncio.timeout(_ANSWER_SECONDS):
                 cluster = await self._clusters.get(target.name)
-                order = await cluster.get(self._registry[ref.kind].resource, ref.namespace, ref.name)
+                return await cluster.get(self._registry[ref.kind].resource, ref.namespace, ref.name)
         except _NO_ANSWER:
             self._silent_until[target] = time.monotonic() + _SILENT_SECONDS
             raise ClusterUnreachable(target.name, ref) from None
-        # A malformed response of another tenant's server must not fail this order.
-        meta = (order or {}).get("metadata")
-        return order if isinstance(meta, dict) and "uid" in meta else None
 
     async def _linked_by_claims(self, plane_namespace: str, namespace: str, cluster: str) -> set[str]:
         """Returns this name, and the names to or from which a claim of the namespace has been transferred."""

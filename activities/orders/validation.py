@@ -40,7 +40,7 @@ class OrderValidator:
 
     async def parse(self, ref: OrderRef, raw: Object) -> ObservedOrder:
         kind = self._kinds[ref.kind]
-        validate = partial(validate_order, kind.spec, {**raw, "kind": kind.name}, on_target=bool(ref.cluster))
+        validate = partial(validate_order, kind.spec, raw, on_target=bool(ref.cluster))
         validated = validate()
         order = self._observed(ref, validated)
         if gates.check_cluster_name(ref) or gates.check_order_name(ref):
@@ -57,7 +57,8 @@ class OrderValidator:
 
     def _observed(self, ref: OrderRef, validated: ValidatedOrder) -> ObservedOrder:
         kind = self._kinds[ref.kind]
-        order = with_rotation(parse_order(validated.body, kind.finalizer, self._check_every), kind, validated.body)
+        body = {**validated.body, "kind": kind.name}
+        order = with_rotation(parse_order(body, kind.finalizer, self._check_every), kind, body)
         return order.model_copy(update={"invalid": validated.message})
 
     async def _original_plane(self, ref: OrderRef, order: ObservedOrder) -> ControlPlaneRef | None:

@@ -13,6 +13,7 @@ from typing_extensions import override
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.target import TargetCluster
 from workflows.api.kinds import Kind
 
 
@@ -101,6 +102,14 @@ class Meddled(Cluster):
 
     def sent(self) -> list[str]:
         return [str(call) for call in self.calls]
+
+
+class Validated(TargetCluster, Meddled):
+    """The product's client of a target cluster, in front of another client or a fake."""
+
+    @override
+    async def authenticated_server(self) -> str:
+        return await self._inner.authenticated_server()
 
 
 def lost(call: Call) -> ClusterError:

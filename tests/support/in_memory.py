@@ -17,6 +17,7 @@ from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
 from tests.support import clock
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.hooks import Validated
 from tests.support.world import NAMESPACE, REGISTRATIONS, TARGET, World
 
 _CLOCK = clock.Clock()
@@ -28,7 +29,7 @@ class _Clusters(Clusters):
 
     def __init__(self, management: Cluster, target: Cluster) -> None:
         super().__init__(management, REGISTRATIONS)
-        self._target = target
+        self._target = Validated(target)
 
     @override
     async def get(self, name: str) -> Cluster:

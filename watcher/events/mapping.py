@@ -83,7 +83,6 @@ class EventSource:
     is_child               the objects are created for the orders that they affect
     irrelevant_when_ready  whether a Ready order can ignore this state, if only the controller changed the object
     children_to_keep       returns an order's predicate for the names of children that may stay; others are removed
-    well_formed            returns an object of a target cluster without its malformed parts
     """
 
     kind: Kind
@@ -99,7 +98,6 @@ class EventSource:
     is_child: bool = False
     irrelevant_when_ready: Callable[[Object], bool] = never
     children_to_keep: Callable[[OrderRef, Object], Keeps | None] = keeps_all_children
-    well_formed: Callable[[Object], Object] = lambda body: body
 
     @property
     def metadata_only(self) -> bool:

@@ -12,7 +12,6 @@ from watcher.events import mapping
 from watcher.events.mapping import EventSource, Mapper
 from workflows.api import kinds
 from workflows.api.kinds import KORC_GROUP, Kind
-from workflows.api.validation.order import validate_order
 from workflows.children.controller import Keeps
 from workflows.children.declared import ChildDeclaration, ChildLocation
 from workflows.declaration.kind import OrderKind, Registry
@@ -61,13 +60,7 @@ def _order_source(registry: Registry, kind: OrderKind) -> EventSource:
         on_targets=kind.on_targets,
         is_order=True,
         children_to_keep=keeps,
-        well_formed=partial(_well_formed_order, kind),
     )
-
-
-def _well_formed_order(kind: OrderKind, body: Object) -> Object:
-    """Returns the order as the worker reads it. The worker reports what is invalid, once it gets the signal."""
-    return validate_order(kind.spec, {**body, "kind": kind.name}, on_target=True).body
 
 
 def _server_source(registry: Registry, resource: Kind) -> EventSource:

@@ -21,6 +21,7 @@ from activities.clients.kube import kubeconfig as kubeconfigs
 from activities.clients.kube.cluster import Cluster, ClusterReader, Object
 from activities.clients.kube.kubeconfig import BadKubeconfig as BadKubeconfig
 from activities.clients.kube.renewal import Renew
+from activities.clients.kube.target import TargetCluster
 from activities.clients.kube.transport import Transport
 from workflows.api.kinds import SECRET
 
@@ -81,9 +82,9 @@ async def connect_trusted(
     )
 
 
-async def connect_target(name: str, kubeconfig: bytes, renew: Renew | None = None) -> Cluster:
+async def connect_target(name: str, kubeconfig: bytes, renew: Renew | None = None) -> TargetCluster:
     """Connects to a target cluster with the kubeconfig from its registration Secret."""
-    return Cluster(name, kubeconfigs.target_transport(name, kubeconfig), renew)
+    return TargetCluster(name, kubeconfigs.target_transport(name, kubeconfig), renew)
 
 
 def kubeconfig_of(secret: Object) -> bytes:

@@ -8,8 +8,10 @@ from unittest.mock import AsyncMock
 
 from typing_extensions import override
 
+from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters, Registration, Target, UnregisteredCluster
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.hooks import Validated
 from tests.support.things import NOW, order
 from workflows.api.lockout import Lockout
 from workflows.reconcile.observed import Body
@@ -38,10 +40,15 @@ class Registered(Clusters):
         return self
 
     @override
-    async def get(self, name: str) -> FakeApiServer:
-        if name and name not in self.targets:
+    async def get(self, name: str) -> Cluster:
+        if not name:
+            return self.management
+        if name not in self.targets:
             raise UnregisteredCluster(name)
-        return self.targets[name] if name else self.management
+        server = self.targets[name]
+        if "client" not in vars(server):
+            server.client = Validated(server)
+        return server.client
 
     @override
     async def registrations(self) -> list[Registration]:

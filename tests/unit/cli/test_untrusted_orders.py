@@ -11,10 +11,10 @@ from tests.support.fakes.static_apiserver import serving
 from worker.cli import credentials
 from worker.cli.__main__ import main
 from worker.cli.cluster.orders import order_of
-from worker.cli.cluster.validation import SPECS
 from worker.cli.doctor.orders import ready_orders, waits
 from worker.cli.explain.report import delivered_credential
 from worker.cli.output.errors import CommandError
+from workflows.api.orders.on_targets import SPECS
 from workflows.api.plane_spec import describe_quotas
 from workflows.api.requests import ROTATE
 from workflows.api.validation.status import STATUS, well_formed_status

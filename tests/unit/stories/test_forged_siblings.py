@@ -1,6 +1,7 @@
 """The status and the spec of a referenced order prove nothing on a target cluster."""
 
 import pytest
+from temporalio.exceptions import ApplicationError
 
 from tests.support.stories import targets
 from tests.support.stories.edge_team import (
@@ -136,8 +137,13 @@ async def test_malformed_siblings_stop_no_step_and_no_teardown(story, part):
             for key, value in MALFORMED[part].items():
                 live[key] = {**live.get(key, {}), **value} if isinstance(value, dict) else value
             story.world.target.objects[place] = live
-        await story.run(KEY, ANNS_ROLE, GROUP_ROLE, BOB, count=1)
-    assert {"spec": "reports SpecInvalid", "name": "does not exist"}.get(part, "") in (await reported(story, KEY))[1]
+        if part == "name" and ANN in siblings:
+            # No API server returns another object than the requested one.
+            with pytest.raises(ApplicationError, match=r"KeystoneUser team-a/ann.*not from a Kubernetes API server"):
+                await story.run(KEY, count=1)
+        else:
+            await story.run(KEY, ANNS_ROLE, GROUP_ROLE, BOB, count=1)
+    assert part != "spec" or "reports SpecInvalid" in (await reported(story, KEY))[1]
 
     for ref in (KEY, ANNS_ROLE):
         await story.world.delete(ref)

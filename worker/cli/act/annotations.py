@@ -85,11 +85,9 @@ class SelectedOrder:
         after = {key: value for key, value in {**self.annotations, **changes}.items() if value is not None}
         if after == self.annotations:
             return True
-        meta = {**self._stored["metadata"], "namespace": self.ref.namespace, "name": self.ref.name}
-        body = {**self._stored, "metadata": {**meta, "annotations": after}}
-        # Use an update, because the credential for a target cluster has no permission to patch orders.
+        fields = {"namespace": self.ref.namespace, "name": self.ref.name, "annotations": after}
         try:
-            self._remember(await self._cluster.update(self.kind.resource, body))
+            self._remember(await self._cluster.update_metadata(self.kind.resource, self._stored, **fields))
         except Conflict:
             await self._read_again()
             return False

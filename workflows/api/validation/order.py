@@ -13,35 +13,24 @@ from typing import Any, ClassVar
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlaneRef
 from workflows.api.meta import Model
-from workflows.api.validation.common import DNS_LABEL, LABEL_VALUE, METADATA_KEY, NO_PLANE, OBJECT_NAME
+from workflows.api.validation.common import DNS_LABEL, NO_PLANE, OBJECT_NAME
+from workflows.api.validation.objects import ORDER_METADATA
 from workflows.api.validation.recorded import Recorded
-from workflows.api.validation.rules import Entries, Fields, Findings, Integer, Items, Text, Violation
-from workflows.api.validation.status import TIME, well_formed_status
+from workflows.api.validation.rules import Fields, Findings, Text, Violation
+from workflows.api.validation.status import well_formed_status
 
-_MOST_ANNOTATION_BYTES = 256 * 1024
 _MOST_VIOLATIONS_SHOWN = 3
-_UNLIMITED = 2**31
-_OPAQUE = Text(1024)
 
 UID = Text(36, "[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "be a UUID")
 
-_METADATA = Fields(
-    {
-        "name": OBJECT_NAME,
-        "namespace": DNS_LABEL,
-        "uid": _OPAQUE,
-        "resourceVersion": _OPAQUE,
-        "generation": Integer(least=0),
-        "creationTimestamp": TIME,
-        "deletionTimestamp": TIME,
-        "finalizers": Items(_OPAQUE, most=_UNLIMITED),
-        "labels": Entries(METADATA_KEY, LABEL_VALUE, most=_UNLIMITED),
-        # Unlike that of a label, the prefix of an annotation's key can have capital letters.
-        "annotations": Entries(
-            Text(317, "([-A-Za-z0-9.]+/)?[-A-Za-z0-9_.]+"), Text(_MOST_ANNOTATION_BYTES, may_be_empty=True), _UNLIMITED
-        ),
-    }
-)
+
+class OrderBody(dict[str, Any]):
+    """An order without its invalid values.
+
+    stored  the order as its cluster has returned it. Only another validation and an update may use it
+    """
+
+    stored: dict[str, Any]
 
 
 class OrderSpec(Model):
@@ -95,14 +84,6 @@ def is_addressable(namespace: Any, name: Any) -> bool:
     return DNS_LABEL.accepts(namespace) and OBJECT_NAME.accepts(name)
 
 
-def has_identity(body: Any) -> bool:
-    """True if the body has the metadata that every API server sets. Any other cannot be reported on or updated."""
-    meta = body.get("metadata") if isinstance(body, dict) else None
-    if not isinstance(meta, dict) or not is_addressable(meta.get("namespace"), meta.get("name")):
-        return False
-    return _OPAQUE.accepts(meta.get("uid")) and _OPAQUE.accepts(meta.get("resourceVersion"))
-
-
 def validate_order(
     model: type[Model],
     body: Mapping[str, Any],
@@ -119,11 +100,12 @@ def validate_order(
     """
     if not issubclass(model, OrderSpec):
         return ValidatedOrder(dict(body))
-    findings = Findings(children, well_formed_status(body.get("status")))
-    meta = _METADATA.read(body.get("metadata"), "metadata", Findings()) or {}
+    stored = body.stored if isinstance(body, OrderBody) else dict(body)
+    findings = Findings(children, well_formed_status(stored.get("status")))
+    meta = ORDER_METADATA.read(stored.get("metadata"), "metadata", Findings()) or {}
     if on_target:
         UID.read(meta.get("uid"), "metadata.uid", findings)
-    spec = _valid_spec(model, body.get("spec"), meta.get("name", ""), findings)
+    spec = _valid_spec(model, stored.get("spec"), meta.get("name", ""), findings)
     originals = {
         path: recorded.value(children or ())
         for path, recorded in model.immutable.items()
@@ -135,7 +117,8 @@ def validate_order(
         originals |= {f"spec.controlPlaneRef.{key}": value for key, value in spec["controlPlaneRef"].items()}
     if findings.violations and "deletionPolicy" in model.rules.fields:
         spec["deletionPolicy"] = "Retain"
-    valid = {**body, "metadata": meta, "spec": spec, "status": findings.status}
+    valid = OrderBody(metadata=meta, spec=spec, status=findings.status)
+    valid.stored = stored
     return ValidatedOrder(valid, tuple(findings.violations), findings.has_legacy_value, originals)
 
 

@@ -20,6 +20,9 @@ from workflows.api.child import Child
 PLACEHOLDER = "not_valid"
 """Replaces an invalid text that is required. It is safe in a label and a path, and no object can have this name."""
 
+UNLIMITED = 2**31
+"""The limit of a value that only the size of a response bounds."""
+
 _LONGEST_EXCERPT = 40
 _LARGEST_INTEGER = 2**63 - 1
 _SURROGATE = re.compile("[\ud800-\udfff]")
@@ -113,6 +116,7 @@ def one_of(*choices: str) -> Text:
 @dataclass(frozen=True)
 class Integer:
     least: int = -_LARGEST_INTEGER - 1
+    most: int = _LARGEST_INTEGER
 
     def read(self, value: Any, path: str, findings: Findings) -> Any:
         if type(value) is not int or value > _LARGEST_INTEGER:
@@ -120,6 +124,9 @@ class Integer:
             return None
         if value < self.least:
             findings.reject(path, f"must be at least {self.least}")
+            return None
+        if value > self.most:
+            findings.reject(path, f"must be at most {self.most}")
             return None
         return value
 

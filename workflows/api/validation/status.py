@@ -8,10 +8,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any
 
-from workflows.api.validation.rules import Entries, Fields, Findings, Integer, Items, Refined, Text
-
-_MOST_CONDITIONS = 32
-"""Limits the size of the status, which is stored in the history with every step's input."""
+from workflows.api.validation.rules import UNLIMITED, Entries, Fields, Findings, Integer, Items, Refined, Text
 
 
 def _check_time(text: str, _findings: Findings) -> str:
@@ -40,6 +37,8 @@ _CONDITION = Fields(
     },
     required={"type": "", "status": ""},
 )
+CONDITIONS = Items(_CONDITION, most=UNLIMITED, key=lambda condition: condition["type"])
+
 _TEXT_FIELDS = (
     "credentialID", "databaseName", "domainName", "groupID", "host", "lastHandledResyncAt", "managementURL",
     "previousCredentialID", "projectID", "projectName", "roleID", "roleName", "secretName", "serviceID", "serviceName",
@@ -57,7 +56,7 @@ _TIME_FIELDS = (
 
 STATUS = Fields(
     {
-        "conditions": Items(_CONDITION, most=_MOST_CONDITIONS, key=lambda condition: condition["type"]),
+        "conditions": CONDITIONS,
         "observedGeneration": Integer(),
         "connectedUsers": _TEXTS,
         "secretKeys": _TEXTS,

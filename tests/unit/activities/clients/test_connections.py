@@ -23,7 +23,7 @@ from workflows.api.kinds import KORC_PROJECT, Kind
 
 @dataclass
 class Asked:
-    """Address and received requests of a server that always returns an empty object."""
+    """Address and received requests of a server that always returns the same object."""
 
     port: int = 0
     requests: list[tuple[str, str]] = field(default_factory=list)
@@ -35,7 +35,9 @@ async def server() -> AsyncIterator[Asked]:
 
     async def answer(request: web.Request) -> web.Response:
         asked.requests.append((str(request.url.host), request.headers.get("Authorization", "")))
-        return web.json_response({"metadata": {}})
+        return web.json_response(
+            {"metadata": {"namespace": "team-a", "name": "one", "uid": "1", "resourceVersion": "1"}}
+        )
 
     runner = web.ServerRunner(web.Server(answer))  # type: ignore[arg-type]
     await runner.setup()

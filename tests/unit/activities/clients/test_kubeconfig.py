@@ -223,8 +223,9 @@ async def test_bad_registrations_do_not_hide_orders_from_the_uninstall_guard(
     def at(url: str) -> bytes:
         return json.dumps(config(server, {"server": url}, {"token": "t\n"})).encode()
 
-    url, order = server.bao.server, {"metadata": {"namespace": "team-a", "name": "one"}}
-    server.answer(f"GET {KEYSTONE_PROJECT.path('team-a')}?limit=500", 200, {"metadata": {}, "items": [order]})
+    url, version = server.bao.server, {"resourceVersion": "1"}
+    order = {"metadata": {"namespace": "team-a", "name": "one", "uid": "1", **version}}
+    server.answer(f"GET {KEYSTONE_PROJECT.path('team-a')}?limit=500", 200, {"metadata": version, "items": [order]})
     server.answer("GET /portal/version", 200, b"<html>")
     async with scripted.serving() as (home, _):
         home.of("secrets").objects = [

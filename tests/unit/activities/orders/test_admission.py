@@ -105,7 +105,7 @@ async def test_order_takes_over_a_claim_from_a_registered_previous_name_only_if_
     uid = await place(clusters, OLD)
     assert not await takes_over(clusters, OLD)
     silent = AsyncMock(side_effect=TimeoutError)
-    with mock.patch.object(clusters.targets["old"], "get", silent), pytest.raises(ClusterUnreachable):
+    with mock.patch.object(clusters.targets["old"], "_request", silent), pytest.raises(ClusterUnreachable):
         await takes_over(clusters, OLD, uid)
     assert await takes_over(clusters, OLD, uid)
 

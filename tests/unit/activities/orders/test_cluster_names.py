@@ -146,7 +146,7 @@ def by_token(monkeypatch):
             return {"status": {"userInfo": {"username": token or "system:anonymous"}}}
         if token == "unprivileged":
             raise ClusterError("reading", 403, "Forbidden", "")
-        return {"metadata": {}, "items": []}
+        return {"metadata": {"resourceVersion": "1"}, "items": []}
 
     monkeypatch.setattr(Cluster, "_request", request)
 

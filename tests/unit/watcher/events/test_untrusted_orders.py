@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from activities.clients.kube.target import validated_object
 from tests.support.admission.corpus import mutated
 from tests.support.watcher.handlers import DELETING, House
 from tests.support.watcher.objects import Object, order, owned
@@ -22,23 +23,24 @@ def test_malformed_order_is_indexed_and_signaled_until_it_is_gone(kind: OrderKin
         "spec",
         "status",
         *(f"spec.{name}" for name in kind.spec.rules.fields),
-        *(f"metadata.{name}" for name in ("uid", "labels", "annotations", "generation", "creationTimestamp")),
+        *(f"metadata.{name}" for name in ("labels", "annotations", "generation", "creationTimestamp")),
     ]
     house = House()
     handler = house.handler(kind.resource, "edge-1")
     handler.on_list_page([])
     ref = OrderRef(kind=kind.name, cluster="edge-1", namespace="team-a", name="reporting")
     bodies = [mutated(order(finalizers=[kind.finalizer]), {path: junk}, ()) for path in paths for junk in JUNK]
+    bodies += [order(finalizers=[kind.finalizer], uid="text")]
     bodies += [
         {**order(finalizers=[kind.finalizer]), "status": dict.fromkeys((*STATUS.fields, "account"), junk)}
         for junk in JUNK
     ]
     for body in bodies:
         for event in (body, mutated(body, {"metadata.deletionTimestamp": DELETING}, ())):
-            handler.on_event("MODIFIED", event)
+            handler.on_event("MODIFIED", validated_object(kind.resource, event))
             assert (house.changed(), ref in house.index) == ({ref}, True), event
             assert sum(house.index.statistics.counts().values()) == 1
-        handler.on_event("DELETED", body)
+        handler.on_event("DELETED", validated_object(kind.resource, body))
         assert (house.changed(), ref in house.index) == ({ref}, False), body
 
 
