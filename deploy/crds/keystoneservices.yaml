@@ -212,8 +212,9 @@ spec:
                       description: >-
                         The type of credential in the Secret. Defaults to Password, and can be changed at any time.
                         After a rotation, the previous password stops working immediately, whereas the previous
-                        application credential stays valid for rotation.gracePeriod. ApplicationCredential requires at
-                        least one entry in roles.
+                        application credential stays valid for rotation.gracePeriod. After a change of the type, the
+                        previous credential also stays valid for that period. ApplicationCredential requires at least
+                        one entry in roles.
                       type: string
                       enum: [Password, ApplicationCredential]
                     # The operator applies the defaults of the durations, so that a stored object reads back as it was written.
@@ -249,8 +250,9 @@ spec:
                               message: rotation.interval is at most 87600h
                         gracePeriod:
                           description: >-
-                            How long the previous application credential stays valid after a rotation. Defaults to 24h.
-                            Must be shorter than the interval, unless the interval is 0s. Ignored for passwords.
+                            How long the previous credential stays valid after an application credential is rotated, or
+                            after credentialType is changed. Defaults to 24h. For application credentials, it must be
+                            shorter than the interval, unless the interval is 0s.
                           type: string
                           maxLength: 64
                           x-kubernetes-validations:
@@ -476,6 +478,18 @@ spec:
                       description: >-
                         The start of the first rotation interval, if scheduled rotation was enabled for an existing
                         account.
+                      type: string
+                      format: date-time
+                    previousPasswordGeneration:
+                      description: >-
+                        The generation of a password that is still valid, and that the Secret may have contained before
+                        credentialType was changed to ApplicationCredential.
+                      type: integer
+                      format: int64
+                    previousPasswordDeleteAt:
+                      description: >-
+                        When the grace period of that password expires and it is revoked. Set once the Secret no longer
+                        contains the password.
                       type: string
                       format: date-time
                     unknownChildren:

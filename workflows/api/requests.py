@@ -29,6 +29,7 @@ class LiveCredential:
     generation              rises with each rotation; 0 before the first credential
     id                      distinguishes two credentials of one generation, for kinds whose generations can start at 1
                             again
+    series                  changes whenever the generations start at 1 again, so that they cannot be compared
     revoked_generation      the credentials up to this generation are known to have ended
     waits_for_grace_period  a rotation cannot begin before a running grace period ends
     caveat                  a sentence on the access that remains after a credential is revoked
@@ -37,6 +38,7 @@ class LiveCredential:
 
     generation: int
     id: str = ""
+    series: str = ""
     revoked_generation: int = 0
     waits_for_grace_period: bool = False
     caveat: str = ""

@@ -1,4 +1,4 @@
-"""Keeps KeystoneServices compatible with the ExternalSecrets of earlier releases.
+"""Keeps KeystoneServices compatible with the ExternalSecrets and the passwords of earlier releases.
 
 Those releases did not copy the order's labels and annotations to the ExternalSecret. Adding them makes External Secrets
 fetch from OpenBao, and an upgrade must not cause a fetch for every order at once. So they are *deferred*: the
@@ -7,6 +7,8 @@ ExternalSecret gets them with its next write, or once the order's labels or anno
 
 from __future__ import annotations
 
+from workflows.api.kinds import SECRET
+from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile.inherited import InheritedMetadata
@@ -41,3 +43,17 @@ def with_deferral_recorded(source: Body, order: ServiceOrder, observed: Observed
     if not is_metadata_deferred(order, observed):
         return source
     return InheritedMetadata(annotations={DEFERRED: order.inherited.digest}).onto(source)
+
+
+def has_always_delivered_credentials(order: ServiceOrder, observed: Observed) -> bool:
+    """True if an account that delivers application credentials has never delivered a password.
+
+    Earlier releases did not record that. It is certain only for an order that was never edited, and whose delivery
+    began after K-ORC first needed the password. Otherwise, an earlier order of the same name may have delivered it.
+    """
+    source = observed.get(delivery.source_secret(order))
+    login = order.children.find_owned(SECRET, LOGIN, observed)
+    if order.generation != 1 or source is None or login is None:
+        return False
+    delivering_since, login_since = source.metadata.creation_timestamp, login.metadata.creation_timestamp
+    return delivering_since is not None and login_since is not None and login_since <= delivering_since

@@ -43,6 +43,7 @@ ENDPOINT_SUFFIXES = EndpointSuffixes(plain="endpoint-{}", regional="region-ep-{}
 class ServiceOrder:
     """The facts about a KeystoneService and its plane from which all its manifests are built.
 
+    generation         the order's `metadata.generation`
     namespace_uid      empty if the worker may not read namespaces
     spec               only for messages whose advice depends on the other blocks
     domain_in_use      the name of the K-ORC Domain that the existing User or Project refers to; empty if there is none
@@ -52,6 +53,7 @@ class ServiceOrder:
 
     ref: OrderRef
     uid: str
+    generation: int = 0
     namespace_uid: str = ""
     plane: ControlPlane
     domain_in_use: str = ""

@@ -23,9 +23,6 @@ from workflows.reconcile.decision import Write, WriteOperation, patch, write
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Observed, reference_to
 
-_MADE_BY = "c5c3.io/made-by-undo"
-"""Annotation of a password's Secret: the time of the undo that has created it."""
-
 
 def decide_user(children: ChildManifests, lockout: Lockout, observed: Observed) -> LockoutProgress:
     """Disables the order's user. For an undo, gives it a new password and enables it again."""
@@ -94,14 +91,16 @@ def _replace_password(
     current = passwords.generation_of(user)
     request = lockout.since.isoformat()
     made_by_undo = [
-        number for number, secret in secrets.items() if secret.metadata.annotations.get(_MADE_BY) == request
+        number
+        for number, secret in secrets.items()
+        if secret.metadata.annotations.get(passwords.MADE_BY_UNDO) == request
     ]
     message = "Waiting for the user's password to be replaced."
 
     if not made_by_undo:
         # Use a generation above all existing Secrets, because the tenant may know any of their passwords.
         number = max(current, *secrets, 0) + 1
-        secret = children.child(SECRET, f"{passwords.STEM}{number}", {_MADE_BY: request})
+        secret = children.child(SECRET, f"{passwords.STEM}{number}", {passwords.MADE_BY_UNDO: request})
         return access_pending(title, message, [write(WriteOperation.CREATE, secret)])
 
     number = max(made_by_undo)

@@ -6,6 +6,7 @@ of a replaced generation, has failed for minutes.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -16,11 +17,13 @@ from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc
 from workflows.keystone.teardown.revocation import recorded_start, revocations
 from workflows.logins import unreadable
-from workflows.logins.generations import Generations
+from workflows.logins.generations import CredentialTerms, Generations
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Observed
 from workflows.reconcile.times import earliest_future_time, rfc3339
 from workflows.reconcile.verdict import WAIT_SECONDS, Verdict
+
+_LEFTOVERS = "After a restore or the loss of a K-ORC object, Keystone may have credentials that no order will revoke"
 
 
 @dataclass(frozen=True)
@@ -109,20 +112,23 @@ def ready_message(generations: Generations, login_state: ChildState) -> str:
         )
     if login_state.phase is Phase.FAILED:
         sentences.append(login_state.message)
-    sentences.append(leftovers_remark(generations, generations.leftovers_of(generations.live)))
+    sentences.append(leftovers_remark(terms, generations.leftovers_of(generations.live)))
     sentences.append(unreadable.remark(terms, generations.observed))
     return " ".join(sentences).strip()
 
 
-def leftovers_remark(generations: Generations, leftovers: str | None) -> str:
+def leftovers_remark(terms: CredentialTerms, leftovers: str | None) -> str:
     """Warns of credentials in Keystone that no child manages. `leftovers` is a value of `Generations.leftovers`."""
     if leftovers is None:
         return ""
     named = f", such as {leftovers}" if leftovers else ""
-    return (
-        "After a restore or the loss of a K-ORC object, Keystone may have credentials that no order will"
-        f" revoke{named}. Check `openstack application credential list --user {generations.terms.scope[0]}`."
-    )
+    return f"{_LEFTOVERS}{named}. Check `openstack application credential list --user {terms.scope[0]}`."
+
+
+def leftovers_remark_in(message: str) -> str:
+    """Returns the `leftovers_remark` in a condition's message, or an empty string."""
+    match = re.search(f"{_LEFTOVERS}.*?`\\.", message)
+    return match[0] if match else ""
 
 
 def describe_pending_work(generations: Generations, removal: RemovalDecision) -> str:

@@ -257,7 +257,7 @@ def _decide_successor(generations: Generations, generation: int, login_state: Ch
             # Recreate the empty Secret instead of refilling it. The credential's description in Keystone identifies its
             # value by the Secret's UID, so a new value needs a new UID.
             return _creation_pending_state(generation, write(WriteOperation.DELETE, secret))
-        warning = condition.leftovers_remark(generations, generations.leftovers)
+        warning = condition.leftovers_remark(terms, generations.leftovers)
         return _creation_pending_state(generation, write(WriteOperation.CREATE, secret, log=warning))
     if importing := restriction_imports.await_imports(generations, generation):
         return importing

@@ -22,7 +22,7 @@ from workflows.children.manifests import ChildManifests
 from workflows.children.state import ChildState, Phase, check_foreign
 from workflows.keystone import korc, lookup
 from workflows.keystone.child import force_korc_retry
-from workflows.keystone.teardown.users_login import LOGIN
+from workflows.keystone.teardown.users_login import LOGIN, was_admin_denied
 from workflows.logins.clouds import CACERT, DOCUMENT
 from workflows.logins.rejected_password import CAUSE, NO_REFUSAL, REFUSED, REFUSED_AT, RejectedPasswordRetries
 from workflows.reconcile.decision import Write, WriteOperation, annotate, patch, write
@@ -121,6 +121,21 @@ def decide_login(
     if senders and offered != wanted:
         return _retire_old_password(login, senders, observed, is_offered=bool(offered))
     return _decide_content(login, live)
+
+
+def is_outdated(login: Login, observed: Observed) -> bool:
+    """True if the Secret needs the current login, so that K-ORC can still delete the existing credentials.
+
+    A withdrawn login is offered again only for a deletion, because K-ORC would recreate restored credentials with it.
+    """
+    live = login.children.find_owned(SECRET, LOGIN, observed)
+    if live is None:
+        return False
+    wanted = login.content[DOCUMENT]
+    if DOCUMENT in live.data:
+        return live.data[DOCUMENT] != wanted
+    was_rejected = live.metadata.annotations.get(REFUSED) == login.digest(wanted)
+    return not was_rejected and any(map(was_admin_denied, observed.children.values()))
 
 
 def withdraw_user_password(

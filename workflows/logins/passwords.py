@@ -9,6 +9,7 @@ the name replaces it, unless its own delivered Secret has that password, as afte
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
@@ -35,6 +36,12 @@ K-ORC records the first password of such a user in its status, but does not set 
 
 ORDER_UID = "c5c3.io/order-uid"
 """Annotation of a password's Secret: the uid of the order that has made or accepted the password."""
+
+HIDDEN = "c5c3.io/hidden-password"
+"""Annotation of a service's password Secret: `<order's uid>/<generation>` of the last spec that kept it undelivered."""
+
+MADE_BY_UNDO = "c5c3.io/made-by-undo"
+"""Annotation of a password's Secret: the time of the `revoke --undo` that has created it."""
 
 SURVIVORS = (
     "Application credentials that were created with the old password still work. Log in as the user, and check"
@@ -109,12 +116,23 @@ def needs_secret(user: ChildState, live_user: Child | None, applied_state: Child
 
 
 def decide_secret(
-    children: ChildManifests, generation: int, user: Child | None, observed: Observed, *, adopt: bool = False
+    children: ChildManifests,
+    generation: int,
+    user: Child | None,
+    observed: Observed,
+    *,
+    adopt: bool = False,
+    annotations: Mapping[str, str] | None = None,
 ) -> ChildState:
-    """Creates or repairs this generation's Secret. The state is ready once the User may refer to it."""
+    """Creates or repairs this generation's Secret. The state is ready once the User may refer to it.
+
+    annotations  further annotations for a Secret that gets a new password
+    """
     # A User without an applied password may have been restored from a backup, so it may already exist in Keystone.
     taken_over = adopt if user is None else not applied_password(user)
     manifest = secret(children, generation, taken_over=taken_over, uid=observed.uid)
+    if annotations:
+        manifest["metadata"].setdefault("annotations", {}).update(annotations)
     live = observed.get(manifest)
     if live is None:
         message = f"A new password (generation {generation}) is about to be created."

@@ -47,8 +47,10 @@ def deadline(order: Order, kind: OrderKind, started: datetime) -> Deadline:
         return _lease_deadline(order, kind, started)
     if order.kind == RABBITMQ_VHOST.kind:
         return _broker_user_deadline(order)
-    # For a password, `previous_delete_at` is None, because passwords have no grace period.
-    return _deadline_at(application_credential_of(order.status).previous_delete_at)
+    # A password has a grace period only after a service has switched to an application credential.
+    password_ends = parse_rfc3339((order.status.get("account") or {}).get("previousPasswordDeleteAt") or "")
+    credential_ends = application_credential_of(order.status).previous_delete_at
+    return _deadline_at(max(filter(None, (password_ends, credential_ends)), default=None))
 
 
 def _broker_user_deadline(order: Order) -> Deadline:

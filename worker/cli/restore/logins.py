@@ -31,6 +31,13 @@ def new_password_patch(user: Child) -> Object | None:
     return {"metadata": {"annotations": request}}
 
 
+def kept_password_patch(secret: Child) -> Object | None:
+    """Returns the patch after which a service's hidden password counts as delivered, as it may be since the backup."""
+    if secret.kind != SECRET or order_of(secret) is None or not secret.metadata.annotations.get(passwords.HIDDEN):
+        return None
+    return {"metadata": {"annotations": {passwords.HIDDEN: ""}}}
+
+
 def restored_marker_patch(child: Child) -> Object | None:
     """Returns the patch after which an application credential or a broker's user is replaced. None for others."""
     if child.kind not in (KORC_APPLICATION_CREDENTIAL, BROKER_USER) or order_of(child) is None:

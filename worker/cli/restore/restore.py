@@ -77,7 +77,9 @@ async def prepare(
         ("finalizers", finalizers.lost_finalizers_patch),
         ("finalizers", finalizers.field_manager_patch),
     ]
-    if not keep_passwords:
+    if keep_passwords:
+        repairs.append(("credentials", logins.kept_password_patch))
+    else:
         repairs.append(("passwords", logins.new_password_patch))
     children = inventory.children
     counts: Counter[str] = Counter()

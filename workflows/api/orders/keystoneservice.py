@@ -120,6 +120,8 @@ class AccountStatus(Model):
     last_password_rotation: str | None = None
     next_password_rotation: Time | None = None
     scheduled_from: Time | None = None
+    previous_password_generation: int | None = None
+    previous_password_delete_at: Time | None = None
     application_credential: CredentialStatus | None = None
     unknown_children: tuple[str, ...] | None = None
 

@@ -20,7 +20,7 @@ from workflows.keystone.child import blocked_decision, decide_import, reasons_by
 from workflows.keystone.provision import adoption, probing, provisioning
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice import identity, manifests, reasons, unsupported
-from workflows.keystoneservice.accounts import rotation
+from workflows.keystoneservice.accounts import previous_password, rotation
 from workflows.keystoneservice.accounts.password import DesiredPassword, desired_password
 from workflows.keystoneservice.accounts.roles import decide_roles
 from workflows.keystoneservice.blocks import ACCOUNT_CONDITION
@@ -107,10 +107,11 @@ def decide_account(
         or _report_provisioned(order, account, password.obstacle)
     )
     generation = _generation_to_report(order, password, states.user, observed)
+    previous = previous_password.decide_previous_password(order, account, status, observed)
     return replace(
         decision,
-        writes=_collect_writes(order, states, password, removal, observed),
-        fields={"account": _account_status(order, account, generation, status, observed)},
+        writes=(*previous.writes, *_collect_writes(order, states, password, removal, observed)),
+        fields={"account": _account_status(order, account, generation, previous, status, observed)},
     )
 
 
@@ -144,7 +145,10 @@ def _decide_children(
     applied = passwords.decide_applied(order.ref, order.children, password.generation, live_user, observed.now)
     secret = _READY
     if project_is_ours and passwords.needs_secret(user, live_user, applied):
-        secret = passwords.decide_secret(order.children, password.generation, live_user, observed, adopt=account.adopt)
+        annotations = previous_password.annotations_of_new_secret(order, account)
+        secret = passwords.decide_secret(
+            order.children, password.generation, live_user, observed, adopt=account.adopt, annotations=annotations
+        )
 
     if has_apply_write(user) and not (project_is_ours and secret.ready):
         # Do not write the User yet, because it refers to both the Project and the password Secret.
@@ -354,7 +358,12 @@ def _generation_to_report(order: ServiceOrder, password: DesiredPassword, user: 
 
 
 def _account_status(
-    order: ServiceOrder, account: Account, generation: int, old_status: AccountStatus, observed: Observed
+    order: ServiceOrder,
+    account: Account,
+    generation: int,
+    previous: previous_password.PreviousPassword,
+    old_status: AccountStatus,
+    observed: Observed,
 ) -> dict[str, Any]:
     """Builds the next `status.account` from the children and the `old_status` one."""
     user = order.children.find_owned(KORC_USER, "user", observed)
@@ -371,6 +380,8 @@ def _account_status(
         password_expires_at=_password_expiry(user),
         last_password_rotation=_last_rotation(order, generation, old_status, observed),
         scheduled_from=scheduled_from,
+        previous_password_generation=previous.generation,
+        previous_password_delete_at=previous.delete_at,
         application_credential=_credential_status(order, old_status, observed),
         # The delivery step reads this field to list these objects in the condition's message.
         unknown_children=_unknown_children(order, observed) or None,

@@ -17,6 +17,7 @@ from workflows.children.state import worst_unready_state
 from workflows.delivery.external_secrets import preflight, ready_detail
 from workflows.keystoneservice import reasons
 from workflows.keystoneservice.accounts import rotation
+from workflows.keystoneservice.accounts.previous_password import decide_previous_password
 from workflows.keystoneservice.accounts.roles import decide_roles
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
@@ -70,13 +71,14 @@ def desired_password(
         return DesiredPassword(generation=1, annotation="1")
 
     generation = passwords.generation_of(user)
+    ends_previous = decide_previous_password(order, account, status, observed).is_due
     cause = rotation_cause(
         order.children,
         user,
         delivery.consumer_secret_reference(order.ref),
         observed,
         requested=is_rotation_requested(user),
-        scheduled=rotation.is_due(order, account, status, user, observed.now),
+        scheduled=ends_previous or rotation.is_due(order, account, status, user, observed.now),
     )
     # An empty annotation is a request for a rotation, so keep it empty until the rotation actually starts.
     annotation = user.metadata.annotations.get(passwords.GENERATION, str(generation))
@@ -84,12 +86,16 @@ def desired_password(
     if cause is RotationCause.NONE:
         return current
 
+    successor = DesiredPassword(generation=generation + 1, annotation=str(generation + 1), cause=cause)
+    if ends_previous:
+        # Clients no longer get a password, so there is no delivery to wait for.
+        return successor
+
     # A new password invalidates the old one immediately, so delay the rotation while anything would block its delivery.
     delayed = replace(current, is_delayed=True)
     if is_sweeping or worst_unready_state(decide_roles(order, account, observed)):
         # AccountReady is False in these cases, so the workflow would skip the delivery of a new password.
         return delayed
-    successor = DesiredPassword(generation=generation + 1, annotation=str(generation + 1), cause=cause)
     secret = observed.get(delivery.password_secret(order, generation))
     if secret is None or cause is RotationCause.UNUSABLE or passwords.has_expired(user, observed.now):
         # The current password is lost, untrusted or expired, so waiting would protect nothing.

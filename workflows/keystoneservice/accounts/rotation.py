@@ -121,6 +121,6 @@ def next_rotation_from_status(_spec: Spec, status: Mapping[str, Any]) -> NextRot
     account = status.get("account") or {}
     credential = account.get("applicationCredential") or {}
     return NextRotation(
-        (account.get("nextPasswordRotation"), credential.get("nextRotation")),
+        (account.get("nextPasswordRotation"), credential.get("nextRotation"), account.get("previousPasswordDeleteAt")),
         grace_ends=credential.get("previousCredentialDeleteAt"),
     )
