@@ -66,6 +66,21 @@ class ClusterOutage(ClusterError):
     """
 
 
+class ImplausibleResponse(ClusterError):
+    """The response exceeds a limit, or is a redirect. Like a missing response, it leaves the outcome unknown."""
+
+    def __init__(self, context: str, cause: str) -> None:
+        super().__init__(context, 0, "Unreadable", f"the response is not from a Kubernetes API server: {cause}")
+        self.args = (f"{context}: {self.message}",)
+
+
+class ListTooLarge(ClusterError):
+    """A list has more objects than one response or one step may hold. The cluster is not at fault."""
+
+    def __init__(self, context: str, cause: str) -> None:
+        super().__init__(context, 413, "ListTooLarge", cause)
+
+
 class Overloaded(ClusterError):
     """The API server has requested a pause, which lasts for another `seconds`.
 

@@ -14,11 +14,12 @@ import asyncio
 import logging
 import random
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from activities.clients.errors import ClusterError, NamespaceGone, NotServed, Overloaded
+from activities.clients.errors import ClusterError, ImplausibleResponse, NamespaceGone, NotServed, Overloaded
+from activities.clients.kube import lists
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.connection import SILENT
 from watcher import metrics
@@ -106,6 +107,7 @@ class Stream:
         self._on_recovery = on_recovery
         self._on_served = on_served
         self._version = ""
+        self._page_size = lists.PAGE_OBJECTS
 
     def __str__(self) -> str:
         where = f" in namespace {self.namespace}" if self.namespace else ""
@@ -153,6 +155,10 @@ class Stream:
                 self._log_trouble(self._describe_error(error), f"{error.status} {error.reason}")
                 await asyncio.sleep(error.seconds)
                 continue
+            except ImplausibleResponse as error:
+                # A watch that resumes would receive the same event again.
+                self._version = ""
+                self._log_trouble(self._describe_error(error), "unreadable")
             except ClusterError as error:
                 if error.status == 410:
                     self._version = ""
@@ -181,10 +187,9 @@ class Stream:
         version = ""
         is_first_page = True
         is_last_page = False
-        pages = self.cluster.pages(self.kind, self.namespace, **self._selection)
+        pages = self.cluster.pages(self.kind, self.namespace, size=self._page_size, **self._selection)
         while not is_last_page:
-            async with self.cluster.paging:
-                page = await anext(pages)
+            page = await self._next_page(pages)
             version = page["metadata"].get("resourceVersion")
             if not version:
                 text = "the list has no resourceVersion"
@@ -200,7 +205,18 @@ class Stream:
             # Release this page's memory before waiting for the next page.
             del page
         self._version = version
+        self._page_size = lists.PAGE_OBJECTS
         self._mark_fresh()
+
+    async def _next_page(self, pages: AsyncIterator[Object]) -> Object:
+        try:
+            async with self.cluster.paging:
+                return await anext(pages)
+        except ClusterError as error:
+            if error.reason == TimeoutError.__name__:
+                # The server may need that long for a page of large objects, so start the next list with a smaller one.
+                self._page_size = max(1, self._page_size // 8)
+            raise
 
     async def _watch(self) -> None:
         seconds = int(self._timings.watch_timeout * random.uniform(1, 1.5)) or 1
@@ -219,6 +235,8 @@ class Stream:
             # Advance the version last. If the listener raises, the object is received again and the stream turns stale.
             self._version = body["metadata"].get("resourceVersion") or self._version
             self._mark_fresh()
+            # Release the event's memory, because the next one may not come for minutes.
+            del event, body
 
     def _mark_fresh(self) -> None:
         if self.age > self._timings.outage:

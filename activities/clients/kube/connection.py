@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import time
 from collections.abc import AsyncGenerator, Mapping
+from contextlib import AbstractAsyncContextManager, ExitStack, aclosing
 from dataclasses import dataclass
 from typing import Any
 
@@ -13,12 +13,14 @@ import aiohttp
 from opentelemetry import trace
 
 from activities.clients import slots
-from activities.clients.errors import ClusterError, ClusterOutage
-from activities.clients.kube import responses
+from activities.clients.errors import ClusterError, ClusterOutage, ImplausibleResponse, ListTooLarge
+from activities.clients.kube import documents, responses
+from activities.clients.kube.bodies import Bodies
+from activities.clients.kube.documents import MIB, Implausible, TooLarge
 from activities.clients.kube.overload import RetryAfterPauses
 from activities.clients.kube.renewal import Renew, RenewalCause, TransportRenewer
 from activities.clients.kube.transport import Transport
-from workflows.api.kinds import Kind
+from workflows.api.kinds import CONTROL_PLANE, Kind
 
 REQUEST_SECONDS = 10.0
 # Watches do not count toward this limit.
@@ -31,12 +33,21 @@ SILENT_SECONDS = 10.0
 """Interval between trial requests to a cluster that is down."""
 SILENT = "Silent"
 """Error reason of a watch that received nothing for too long."""
+PAGE_BYTES = 32 * MIB
+"""The limit on the memory of a page that could be requested with fewer objects."""
+_UNPADDED_BYTES = documents.KEPT_BYTES // 64
+"""No text of this size needs `documents.shrink`."""
 _NO_ANSWER = (TimeoutError, aiohttp.ClientError, OSError)
 
 
 @dataclass(frozen=True)
 class Request:
-    """One request. `context` introduces its errors."""
+    """One request.
+
+    context      introduces its errors
+    for_one      the response is one object, whose padding may be left out
+    for_several  the response may have several objects, so valid ones can exceed the size limits
+    """
 
     method: str
     kind: Kind
@@ -44,6 +55,8 @@ class Request:
     context: str
     headers: Mapping[str, str]
     body: object = None
+    for_one: bool = False
+    for_several: bool = False
 
 
 @dataclass
@@ -53,6 +66,7 @@ class _UnansweredRequests:
     count: int = 0
     since: float = 0.0
     trial_at: float = 0.0
+    cause: str = "the cluster did not respond to recent requests"
 
 
 class Connection:
@@ -62,8 +76,8 @@ class Connection:
     renew                reads the kubeconfig, the pod's files or the registration again
     interactive          a person may be answering a login plugin, so the time limit of a request starts again after a
                          renewal
-    failure_reason       why requests fail: a rejected login, a failed handshake or a silent server. Empty after any
-                         other response
+    failure_reason       why requests fail: a rejected login, a failed handshake, a silent server or an implausible
+                         response. Empty after any other response
     """
 
     def __init__(self, name: str, transport: Transport, renew: Renew | None, *, interactive: bool = False) -> None:
@@ -74,6 +88,7 @@ class Connection:
         self._renewal = TransportRenewer(transport, renew, self.cluster_description)
         self._silence = _UnansweredRequests()
         self._pauses = RetryAfterPauses()
+        self._bodies = Bodies(is_paced=bool(name))
         self._room = asyncio.Semaphore(_CONCURRENT_REQUESTS)
 
     @property
@@ -87,11 +102,12 @@ class Connection:
         """Sends the request and returns the object in the response. Raises `ClusterError`."""
         context = request.context
         self._fail_fast_if_down(context)
-        busy = ClusterError(context, 0, "NoAnswer", "the cluster is slow, and other orders are already waiting for it")
         try:
             # The timeout includes any Retry-After pauses, so that it limits how late a write can reach the server.
-            async with slots.use_backend(self._name, busy), asyncio.timeout(REQUEST_SECONDS) as limit:
-                status, data = await self._exchange(request, limit)
+            async with self.slot(context), asyncio.timeout(REQUEST_SECONDS) as limit:
+                status, result = await self._exchange(request, limit)
+        except Implausible as error:
+            raise self.record_implausible(context, str(error)) from None
         except (*_NO_ANSWER, ValueError) as error:
             raise ClusterError(context, 0, type(error).__name__, self._record_unanswered(error)) from None
         self._silence = _UnansweredRequests()
@@ -100,40 +116,71 @@ class Connection:
             f"the API server{self.cluster_description} rejected the credentials" if status == 401 else ""
         )
         if status >= 400:
-            raise responses.error_from_response(context, status, data)
-        if (result := responses.parse_json_object(data)) is None:
+            raise responses.error_from_response(context, status, result)
+        if result is None:
             raise responses.unreadable_response_error(context, status)
         return result
 
-    async def stream(self, request: Request, idle_timeout: float) -> AsyncGenerator[dict[str, Any]]:
-        """Yields the events of a watch. Raises `ClusterError`, also after `idle_timeout` seconds without data."""
+    async def stream(self, request: Request, seconds: float, idle_timeout: float) -> AsyncGenerator[dict[str, Any]]:
+        """Yields the events of a watch that the server should end after `seconds`.
+
+        Raises `ClusterError`, also after `idle_timeout` seconds without data.
+        """
         kind = request.kind
         context = request.context
         await self._pauses.wait(kind, context, time.monotonic())
         try:
             async with await self._send(request, idle_timeout=idle_timeout) as response:
                 if response.status >= 400:
-                    refusal = responses.error_from_response(context, response.status, await response.read())
+                    async with asyncio.timeout(REQUEST_SECONDS):
+                        refusal = responses.error_from_response(
+                            context, response.status, await self._read(request, response)
+                        )
                     self._pauses.record(kind, refusal, response.headers.get("Retry-After", ""))
                     raise refusal
-                async for line in responses.lines(response.content):
-                    event = json.loads(line)
-                    if event["type"] == "ERROR":
-                        raise self._watch_error(request, event["object"])
-                    yield event
+                async with aclosing(self._bodies.lines(response.content, seconds + idle_timeout)) as lines:
+                    async for line in lines:
+                        event = self._parse_event(request, line)
+                        del line
+                        yield event
+                        # Release the event's memory, because the next one may not come for minutes.
+                        del event
+        except Implausible as error:
+            raise ImplausibleResponse(context, str(error)) from None
         except aiohttp.SocketTimeoutError:
             raise ClusterError(context, 0, SILENT, f"nothing was received for {idle_timeout:g} s") from None
         except _NO_ANSWER as error:
             raise ClusterError(context, 0, type(error).__name__, self.transport.explain(error)) from None
 
-    def _watch_error(self, request: Request, status: Mapping[str, Any]) -> ClusterError:
-        """Converts the Status that ends a watch, and starts the pause that it may request."""
-        code = int(status.get("code") or 500)
-        error = ClusterError(request.context, code, status.get("reason") or "", status.get("message") or "")
-        self._pauses.record(request.kind, error, str((status.get("details") or {}).get("retryAfterSeconds")))
+    def slot(self, context: str) -> AbstractAsyncContextManager[None]:
+        """Occupies one of the worker's slots for a target cluster. Raises `ClusterError` if the cluster is slow."""
+        busy = ClusterError(context, 0, "NoAnswer", "the cluster is slow, and other orders are already waiting for it")
+        return slots.use_backend(self._name, busy)
+
+    def record_implausible(self, context: str, cause: str) -> ImplausibleResponse:
+        """Counts a response that no API server would send like a missing one, and returns its error."""
+        error = ImplausibleResponse(context, cause)
+        self._count_unanswered()
+        self._silence.cause = f"the responses to recent requests were not from a Kubernetes API server: {cause}"
+        if self._silence.count >= SILENCES:
+            self.failure_reason = f"requests to the API server{self.cluster_description} fail: {error.message}"
         return error
 
-    async def _exchange(self, request: Request, limit: asyncio.Timeout) -> tuple[int, bytes]:
+    def _parse_event(self, request: Request, line: bytes) -> dict[str, Any]:
+        """Returns an event `{type, object}`. Raises `Implausible`, or the `ClusterError` that ends the watch."""
+        with self._bodies.parsing():
+            event = documents.parse(line) or {}
+            type_, body = event.get("type"), event.get("object")
+            if type_ not in ("ADDED", "MODIFIED", "DELETED", "BOOKMARK", "ERROR") or not isinstance(body, dict):
+                raise Implausible("a line of the watch is not an event")
+            _drop_padding(request.kind, body, len(line))
+        if type_ == "ERROR":
+            error, pause = responses.error_from_event(request.context, body)
+            self._pauses.record(request.kind, error, pause)
+            raise error
+        return {"type": type_, "object": body}
+
+    async def _exchange(self, request: Request, limit: asyncio.Timeout) -> tuple[int, dict[str, Any] | None]:
         """Returns status and body. Repeats the request if the server has refused it and requested a short pause."""
         started_at = time.monotonic()
         while True:
@@ -141,13 +188,31 @@ class Connection:
                 await self._pauses.wait(request.kind, request.context, started_at)
                 async with await self._send(request, limit=limit) as response:
                     status = response.status
-                    data = await response.read()
+                    body = await self._read(request, response)
             pause = response.headers.get("Retry-After")
             if pause is None:
-                return status, data
-            paused = self._pauses.record(request.kind, responses.error_from_response("", status, data), pause)
+                return status, body
+            paused = self._pauses.record(request.kind, responses.error_from_response("", status, body), pause)
             if not (paused and status == 429):
-                return status, data
+                return status, body
+
+    async def _read(self, request: Request, response: aiohttp.ClientResponse) -> dict[str, Any] | None:
+        """Returns the response's JSON object, or None if it has none. Raises `Implausible` or `ListTooLarge`."""
+        is_refusal = response.status >= 400
+        is_page = request.for_several and not is_refusal
+        try:
+            data = await self._bodies.read(response.content)
+            with self._bodies.parsing():
+                body = documents.parse(data, PAGE_BYTES if is_page else documents.MOST_PARSED_BYTES)
+                if is_refusal or request.for_one:
+                    _drop_padding(request.kind, body, len(data))
+                elif body and isinstance(items := body.get("items"), list) and len(items) == 1:
+                    _drop_padding(request.kind, items[0], len(data))
+        except TooLarge as error:
+            if is_page:
+                raise ListTooLarge(request.context, str(error)) from None
+            raise
+        return body
 
     async def _send(
         self, request: Request, *, idle_timeout: float | None = None, limit: asyncio.Timeout | None = None
@@ -168,17 +233,20 @@ class Connection:
                 raise
             if response.status != 401:
                 return response
-            # Read the body now to free the connection. aiohttp keeps the body, so the caller can still read it.
-            await response.read()
-            if not await self._renew(transport, RenewalCause.REJECTED, limit):
-                return response
+            with ExitStack() as unused:
+                unused.callback(response.release)
+                if not await self._renew(transport, RenewalCause.REJECTED, limit):
+                    unused.pop_all()
+                    return response
         return await self._send_once(self.transport, request, idle_timeout)
 
     async def _send_once(
         self, transport: Transport, request: Request, idle_timeout: float | None
     ) -> aiohttp.ClientResponse:
         limit = aiohttp.ClientTimeout(total=None, sock_connect=5, sock_read=idle_timeout)
-        response = await transport.send(request.method, request.path, request.headers, request.body, limit)
+        # A watch has no overall time limit, and `sock_read` starts again with every byte of its headers.
+        async with asyncio.timeout(None if idle_timeout is None else idle_timeout + REQUEST_SECONDS):
+            response = await transport.send(request.method, request.path, request.headers, request.body, limit)
         self._renewal.answered(transport, response.status)
         return response
 
@@ -192,15 +260,18 @@ class Connection:
 
     def _record_unanswered(self, error: Exception) -> str:
         """Counts a request without a response, and returns the cause."""
-        if not self._silence.count:
-            self._silence.since = time.monotonic()
-        self._silence.count += 1
+        self._count_unanswered()
         cause = self.transport.explain(error)
         if isinstance(error, TimeoutError) and self._renewal.is_running:
             cause += " while the credentials were being renewed"
         if self._silence.count >= SILENCES or isinstance(error, aiohttp.ClientSSLError):
             self.failure_reason = f"requests to the API server{self.cluster_description} fail: {cause}"
         return cause
+
+    def _count_unanswered(self) -> None:
+        if not self._silence.count:
+            self._silence.since = time.monotonic()
+        self._silence.count += 1
 
     def _fail_fast_if_down(self, context: str) -> None:
         """Fails at once while a target cluster is down, except for one trial request every `SILENT_SECONDS`.
@@ -212,7 +283,11 @@ class Connection:
         now = time.monotonic()
         if now < self._silence.trial_at:
             error = ClusterOutage if now - self._silence.since > SILENT_SECONDS else ClusterError
-            raise error(
-                context, 0, "NoAnswer", "the cluster did not respond to recent requests; retrying every few seconds"
-            )
+            raise error(context, 0, "NoAnswer", f"{self._silence.cause}; retrying every few seconds")
         self._silence.trial_at = now + SILENT_SECONDS
+
+
+def _drop_padding(kind: Kind, body: object, text_bytes: int) -> None:
+    # Only the platform team writes a ControlPlane, and its thousands of assignments are no padding.
+    if text_bytes > _UNPADDED_BYTES and kind != CONTROL_PLANE:
+        documents.shrink(body)

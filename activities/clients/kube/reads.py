@@ -11,9 +11,11 @@ import time
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+from activities.clients.kube import documents
 from workflows.api.kinds import Kind
 
 KEPT_SECONDS = 5.0
+KEPT_BYTES = 32 * documents.MIB
 
 _Found = dict[str, Any] | None
 
@@ -23,6 +25,7 @@ class SharedReads:
 
     def __init__(self, get: Callable[[Kind, str | None, str], Coroutine[Any, Any, _Found]]) -> None:
         self._get = get
+        self._kept_bytes = 0
         self._sent: dict[tuple[Kind, str | None, str], tuple[float, asyncio.Task[_Found]]] = {}
 
     async def after(self, moment: float, kind: Kind, namespace: str | None, name: str) -> _Found:
@@ -35,17 +38,28 @@ class SharedReads:
                 return await asyncio.shield(request)
         request = asyncio.create_task(self._get(kind, namespace, name))
         self._sent[key] = now, request
+        size = 0
 
         def forget() -> None:
+            timer.cancel()
+            self._kept_bytes -= size
             if self._sent.get(key) == (now, request):
                 del self._sent[key]
 
-        def forget_failure(_: object) -> None:
+        def keep_if_possible(_: object) -> None:
+            nonlocal size
+            if timer.cancelled():
+                return
             if request.cancelled() or request.exception():
                 forget()
+                return
+            size = documents.size_of(request.result())
+            self._kept_bytes += size
+            if self._kept_bytes > KEPT_BYTES:
+                forget()
 
-        request.add_done_callback(forget_failure)
-        asyncio.get_running_loop().call_later(KEPT_SECONDS, forget)
+        request.add_done_callback(keep_if_possible)
+        timer = asyncio.get_running_loop().call_later(KEPT_SECONDS, forget)
         return await asyncio.shield(request)
 
     async def since_scheduled(self, kind: Kind, namespace: str | None, name: str) -> _Found:

@@ -15,6 +15,7 @@ from contextvars import Context
 from typing import Any, Protocol
 
 from activities.clients.errors import ClusterError
+from activities.clients.kube import documents
 from workflows.api.kinds import SECRET, Kind
 
 Event = dict[str, Any]
@@ -29,6 +30,7 @@ _SILENT_SECONDS = 5.0
 """A watch in use is reopened after this much silence. Its connection may be dead, and steps wait little longer."""
 _PAUSE_SECONDS = 0.2
 _REMEMBERED = 128
+_REMEMBERED_BYTES = 2 * documents.MIB
 
 _log = logging.getLogger(__name__)
 
@@ -118,14 +120,15 @@ class _SharedWatch:
         self.place = place
         self.oldest_version = self.latest_version = since
         self.listeners: dict[Callable[[Event], None], int] = {}
-        self._recent: deque[tuple[int, Event]] = deque()
+        self._recent: deque[tuple[int, Event, int]] = deque()
+        self._recent_bytes = 0
         self._timeout: asyncio.Timeout | None = None
 
     def add(self, since: int, listener: Callable[[Event], None]) -> None:
         self.listeners[listener] = since
         if len(self.listeners) == 1:
             self._restart_timeout()
-        for version, event in self._recent:
+        for version, event, _ in self._recent:
             if version > since:
                 _deliver(event, listener)
 
@@ -147,6 +150,8 @@ class _SharedWatch:
                         self._restart_timeout()
                     if event["type"] != "BOOKMARK":
                         self._publish(at, event)
+                    # Release the event's memory, because the next one may not come for minutes.
+                    del event
         finally:
             self._timeout = None
 
@@ -156,9 +161,13 @@ class _SharedWatch:
             self._timeout.reschedule(asyncio.get_running_loop().time() + seconds)
 
     def _publish(self, version: int, event: Event) -> None:
-        self._recent.append((version, event))
-        if len(self._recent) > _REMEMBERED:
-            self.oldest_version = max(self.oldest_version, self._recent.popleft()[0])
+        size = documents.size_of(event)
+        self._recent.append((version, event, size))
+        self._recent_bytes += size
+        while len(self._recent) > _REMEMBERED or self._recent_bytes > _REMEMBERED_BYTES:
+            oldest, _, size = self._recent.popleft()
+            self._recent_bytes -= size
+            self.oldest_version = max(self.oldest_version, oldest)
         for listener, since in list(self.listeners.items()):
             if version > since:
                 _deliver(event, listener)

@@ -16,6 +16,7 @@ from urllib.parse import urlencode
 from typing_extensions import override
 
 from activities.clients.kube.cluster import Object
+from activities.clients.kube.documents import parse
 from activities.clients.kube.responses import error_from_response
 from deploy.local import kube
 from deploy.local.api import Api
@@ -64,7 +65,7 @@ class RealServer(FakeApiServer):
         # A story ignores failed steps, so a missing right would otherwise go unnoticed.
         assert answer.status != 403, answer.data
         if answer.status >= 400:
-            raise error_from_response(f"{method} {path}", answer.status, answer.data)
+            raise error_from_response(f"{method} {path}", answer.status, parse(answer.data))
         if method != "GET":
             self._kinds[plural_of(kind)] = kind
             self._relist(plural_of(kind), namespace or "")

@@ -2,6 +2,8 @@
 
 from activities.clients.errors import ClusterError, Overloaded
 
+_OVERLOADED = (429, 502, 503, 504)
+
 
 def describe(error: ClusterError) -> str:
     """Returns the message for the user. An error that concerns only one request keeps its own text."""
@@ -21,12 +23,12 @@ def describe(error: ClusterError) -> str:
     if error.reason.startswith(("ClientConnector", "ConnectionTimeout", "ClientProxy", "ClientHttpProxy")):
         return f"cannot connect to {server} at {error.message}. {check_address}"
     # The remaining messages name the request, because the server may have acted on it.
+    if error.reason == "Unreadable" and error.status not in _OVERLOADED:
+        return f"{error}. {check_address}"
     if error.status == 0:
         return f"no response while {error.context}: {error.message}. {check_address}"
     if isinstance(error, Overloaded) and error.kind_fault:
         return str(error)
-    if error.status in (429, 502, 503, 504):
+    if error.status in _OVERLOADED:
         return f"{error}. The API server is overloaded or unavailable, so try again later"
-    if error.reason == "Unreadable":
-        return f"{error}. {check_address}"
     return str(error)

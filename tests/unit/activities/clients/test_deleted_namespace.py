@@ -16,7 +16,7 @@ from workflows.api.kinds import KEYSTONE_PROJECT
 async def denying(name="edge-1", status=403, namespace_response=None):
     """Yields the client of a cluster that denies all requests for orders. By default, it has no namespaces."""
     async with serving() as (server, _):
-        server.always = server.named = lambda *_: refusal(status, "Denied")
+        server.always = server.named = lambda *_: refusal(status, "", "Denied")
         server.of("namespaces").always = namespace_response
         cluster = client(server.url, name)
         try:

@@ -41,7 +41,7 @@ class Server:
     async def answer(self, request: web.Request) -> web.Response:
         if request.headers.get("Authorization") != f"Bearer {self.valid}":
             return web.json_response({"kind": "Status", "code": 401, "reason": "Unauthorized"}, status=401)
-        return web.Response(text=json.dumps({"type": "ADDED", "gitVersion": "v1"}) + "\n")
+        return web.Response(text=json.dumps({"type": "ADDED", "object": {}, "gitVersion": "v1"}) + "\n")
 
     async def renew(self) -> Transport:
         self.renewals += 1
