@@ -6,7 +6,8 @@ from functools import partial
 
 import pytest
 
-from tests.support.stack.services import account
+from deploy.local import kube
+from tests.support.stack.services import KORC, account
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import until
 from tests.support.upgrades.installing import CHECKOUT, install, installed
@@ -64,6 +65,21 @@ async def test_previous_password_ends_with_the_grace_period_and_credentials_stay
     assert "previousPasswordDeleteAt" not in (await service.status())["account"]
     # K-ORC needs the new password to delete this credential, and to create the next one.
     await rotate_now(service, tmp_path, credential)
+
+
+async def test_rotate_now_names_a_credential_that_outlives_its_korc_object(real_stack, register, tmp_path):
+    service, lost = await placed(register, CREDENTIAL)
+    child = (f"applicationcredentials.{KORC}", service.plane.namespace, f"{service.prefix}credential-v1")
+    async with real_stack.without("korc"):
+        await kube.patch(real_stack.stack, "management", *child, {"metadata": {"finalizers": None}})
+        await real_stack.delete("management", *child)
+    await until(service.credentials, lost.__ne__, 120)
+    await service.is_ready()
+
+    output = await Shell(real_stack, tmp_path).run(f"c5c3-orders rotate --now {service.workflow_id} --timeout 2m")
+    assert [await works(service, lost)] == [True]
+    assert "all older credentials are revoked" not in output
+    assert child[-1] in output
 
 
 async def test_upgrade_gives_one_grace_period_and_a_rollback_hides_no_switch(real_stack, register, tmp_path):
