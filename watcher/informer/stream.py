@@ -200,7 +200,8 @@ class Stream:
                 self._on_served(True)
                 self.answered.set()
                 metrics.RELISTS.add(1, self._metric_labels)
-            self.listener.on_list_page(page["items"], is_first_page=is_first_page, is_last_page=is_last_page)
+            with self.cluster.connection.bodies.processing():
+                self.listener.on_list_page(page["items"], is_first_page=is_first_page, is_last_page=is_last_page)
             is_first_page = False
             # Release this page's memory before waiting for the next page.
             del page
@@ -231,7 +232,8 @@ class Stream:
         async for event in events:
             body: Object = event["object"]
             if event["type"] != "BOOKMARK":
-                self.listener.on_event(event["type"], body)
+                with self.cluster.connection.bodies.processing():
+                    self.listener.on_event(event["type"], body)
             # Advance the version last. If the listener raises, the object is received again and the stream turns stale.
             self._version = body["metadata"].get("resourceVersion") or self._version
             self._mark_fresh()

@@ -24,14 +24,14 @@ EVENT_SECONDS = 30.0
 
 _SMALL_BYTES = 64 * 1024
 _NOTICEABLE_SECONDS = 0.05
-_PAUSE_FACTOR = 3
+_PAUSE_FACTOR = 2
 _LINE_ENDS = re.compile(rb"\n\s*")
 
 
 class Bodies:
     """The bodies that are being read from one API server.
 
-    is_paced  after a body that was expensive to parse, the server's next body waits, so that other clusters get the CPU
+    is_paced  after a body that was expensive to process, the next one waits, so that other clusters get the CPU
     """
 
     def __init__(self, *, is_paced: bool) -> None:
@@ -64,15 +64,15 @@ class Bodies:
                 await buffer.add(rest)
 
     @contextmanager
-    def parsing(self) -> Iterator[None]:
-        """Measures the CPU time of a block that parses a body, and starts a pause if it was long."""
+    def processing(self) -> Iterator[None]:
+        """Measures the CPU time of a block that processes a body, and starts a pause if it was long."""
         started_at = time.thread_time()
         try:
             yield
         finally:
             seconds = time.thread_time() - started_at
             if self._is_paced and seconds > _NOTICEABLE_SECONDS:
-                self._paused_until = time.monotonic() + _PAUSE_FACTOR * seconds
+                self._paused_until = max(self._paused_until, time.monotonic()) + _PAUSE_FACTOR * seconds
 
     async def _wait_for_pause(self) -> None:
         while (seconds := self._paused_until - time.monotonic()) > 0:  # noqa: ASYNC110

@@ -76,6 +76,7 @@ class Connection:
     renew                reads the kubeconfig, the pod's files or the registration again
     interactive          a person may be answering a login plugin, so the time limit of a request starts again after a
                          renewal
+    bodies               limits the memory and the CPU time of the server's responses
     failure_reason       why requests fail: a rejected login, a failed handshake, a silent server or an implausible
                          response. Empty after any other response
     """
@@ -88,7 +89,7 @@ class Connection:
         self._renewal = TransportRenewer(transport, renew, self.cluster_description)
         self._silence = _UnansweredRequests()
         self._pauses = RetryAfterPauses()
-        self._bodies = Bodies(is_paced=bool(name))
+        self.bodies = Bodies(is_paced=bool(name))
         self._room = asyncio.Semaphore(_CONCURRENT_REQUESTS)
 
     @property
@@ -138,7 +139,7 @@ class Connection:
                         )
                     self._pauses.record(kind, refusal, response.headers.get("Retry-After", ""))
                     raise refusal
-                async with aclosing(self._bodies.lines(response.content, seconds + idle_timeout)) as lines:
+                async with aclosing(self.bodies.lines(response.content, seconds + idle_timeout)) as lines:
                     async for line in lines:
                         event = self._parse_event(request, line)
                         del line
@@ -168,7 +169,7 @@ class Connection:
 
     def _parse_event(self, request: Request, line: bytes) -> dict[str, Any]:
         """Returns an event `{type, object}`. Raises `Implausible`, or the `ClusterError` that ends the watch."""
-        with self._bodies.parsing():
+        with self.bodies.processing():
             event = documents.parse(line) or {}
             type_, body = event.get("type"), event.get("object")
             if type_ not in ("ADDED", "MODIFIED", "DELETED", "BOOKMARK", "ERROR") or not isinstance(body, dict):
@@ -201,8 +202,8 @@ class Connection:
         is_refusal = response.status >= 400
         is_page = request.for_several and not is_refusal
         try:
-            data = await self._bodies.read(response.content)
-            with self._bodies.parsing():
+            data = await self.bodies.read(response.content)
+            with self.bodies.processing():
                 body = documents.parse(data, PAGE_BYTES if is_page else documents.MOST_PARSED_BYTES)
                 if is_refusal or request.for_one:
                     _drop_padding(request.kind, body, len(data))

@@ -15,6 +15,7 @@ from typing import Any
 from activities.clients.errors import ListTooLarge
 from activities.clients.kube import documents
 from activities.clients.kube.documents import MIB, Implausible
+from workflows.api.validation.order import OrderBody
 
 Page = dict[str, Any]
 
@@ -85,10 +86,14 @@ async def collect(
             if is_only_page:
                 return page
             for item in page["items"]:
+                # A validated order also holds the form in which it is stored, and shares its texts with that.
+                stored = item.stored if isinstance(item, OrderBody) else item
                 if is_long and shrinks:
-                    _shrink(item)
+                    _shrink(stored)
+                    if stored is not item:
+                        _shrink(item)
                 items.append(item)
-                total += documents.size_of(item)
+                total += documents.size_of(stored)
             del page
             if total > MOST_COLLECTED_BYTES:
                 raise ListTooLarge(context, f"the objects would take more than {MOST_COLLECTED_BYTES // MIB} MiB")

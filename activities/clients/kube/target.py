@@ -45,10 +45,13 @@ class TargetCluster(Cluster):
                 type_, raw = event.get("type"), event.get("object")
                 if type_ == "BOOKMARK":
                     yield {"type": type_, "object": {"metadata": self._list_metadata(kind, raw)}}
-                elif type_ in _CHANGES and (valid := validated_object(kind, raw, namespace, options.get("name"))):
+                elif type_ in _CHANGES and (valid := self._validated(kind, raw, namespace, options.get("name"))):
                     yield {"type": type_, "object": valid}
+                    del valid
                 else:
                     self._log_skipped(kind, 1)
+                # Release the event's memory, because the next one may not come for minutes.
+                del event, raw
 
     async def _request(
         self, method: str, kind: Kind, namespace: str | None, name: str | None = None, **options: Any
@@ -63,17 +66,22 @@ class TargetCluster(Cluster):
             return self._validated_list(kind, answer, namespace)
         if method == "POST":
             name = options["body"]["metadata"].get("name")
-        valid = validated_object(kind, answer, namespace, name)
+        valid = self._validated(kind, answer, namespace, name)
         # A deletion may return a Status, and the result of a dry run has no resourceVersion.
         if valid is None and method != "DELETE" and "dryRun" not in query:
             raise self._malformed(kind)
         return valid or {}
 
+    def _validated(self, kind: Kind, raw: Any, namespace: str | None, name: str | None) -> Object | None:
+        with self.connection.bodies.processing():
+            return validated_object(kind, raw, namespace, name)
+
     def _validated_list(self, kind: Kind, answer: Object, namespace: str | None) -> Object:
         items = answer.get("items") or []
         if not isinstance(items, list):
             raise self._malformed(kind)
-        valid = [body for raw in items if (body := validated_object(kind, raw, namespace))]
+        with self.connection.bodies.processing():
+            valid = [body for raw in items if (body := validated_object(kind, raw, namespace))]
         if len(valid) < len(items):
             self._log_skipped(kind, len(items) - len(valid))
         return {"metadata": self._list_metadata(kind, answer), "items": valid}

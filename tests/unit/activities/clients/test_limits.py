@@ -13,8 +13,11 @@ import pytest
 from activities.clients import slots
 from activities.clients.errors import ClusterError, ImplausibleResponse, ListTooLarge
 from activities.clients.kube import bodies, connection, documents, lists, reads, responses
+from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.documents import MIB
 from activities.clients.kube.reads import SharedReads
+from activities.clients.kube.target import TargetCluster
+from activities.clients.kube.transport import Transport
 from activities.clients.kube.watches import SharedWatches
 from tests.support import clock
 from tests.support.fakes.misbehaving_apiserver import (
@@ -29,7 +32,7 @@ from tests.support.fakes.misbehaving_apiserver import (
     streaming,
 )
 from tests.support.fakes.scripted_apiserver import client
-from workflows.api.kinds import CONTROL_PLANE, SECRET
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, SECRET
 
 ETCD_BYTES = 3 * MIB // 2
 
@@ -44,9 +47,9 @@ def with_field(text: bytes) -> bytes:
 
 
 @asynccontextmanager
-async def connected(behavior, name=""):
+async def connected(behavior, name="", type_=Cluster):
     async with misbehaving(behavior) as server:
-        cluster = client(server.url, name)
+        cluster = type_(name, Transport(server.url))
         try:
             yield server, cluster
         finally:
@@ -266,6 +269,15 @@ async def test_long_list_keeps_every_object_without_its_padding(monkeypatch):
 
 
 @clock.virtual
+async def test_unknown_fields_of_a_target_clusters_orders_count_toward_the_limit_of_a_list(monkeypatch):
+    monkeypatch.setattr(lists, "MOST_COLLECTED_BYTES", 8 * MIB)
+    behavior = paging(lambda number: {**secret(number), "unknown": "a" * 10_000}, 1000)
+    async with connected(behavior, "edge", TargetCluster) as (_, cluster):
+        with pytest.raises(ListTooLarge):
+            await cluster.list(KEYSTONE_PROJECT)
+
+
+@clock.virtual
 async def test_long_lists_of_a_target_cluster_are_limited_and_read_one_after_another(monkeypatch):
     monkeypatch.setattr(lists, "WHOLE_BYTES", 0)
     monkeypatch.setattr(lists, "MOST_COLLECTED_BYTES", 2 * MIB)
@@ -299,14 +311,14 @@ async def test_unfinished_bodies_of_one_cluster_share_a_limit_that_does_not_dela
     async with connected(streaming(lambda: [b"a" * MIB] * 2, pause=20)) as (server, cluster):
         watches = [asyncio.create_task(watched(cluster)) for _ in range(20)]
         await asyncio.sleep(5)
-        assert MIB < cluster.connection._bodies.buffered < 4 * MIB
+        assert MIB < cluster.connection.bodies.buffered < 4 * MIB
         server.behavior = sending(secret())
         assert await cluster.get(SECRET, "team", "s0") == secret()
         for task in watches:
             task.cancel()
         await asyncio.wait(watches)
-        assert cluster.connection._bodies.buffered == 0
-        assert not cluster.connection._bodies.overdraft.locked()
+        assert cluster.connection.bodies.buffered == 0
+        assert not cluster.connection.bodies.overdraft.locked()
 
 
 @pytest.mark.parametrize(("name", "pauses"), [("edge", True), ("", False)])
@@ -319,10 +331,11 @@ async def test_target_cluster_pauses_after_a_body_that_was_expensive_to_parse(na
         assert (asyncio.get_running_loop().time() > began) == pauses
 
 
+@pytest.mark.parametrize("type_", [Cluster, TargetCluster])
 @clock.virtual
-async def test_watch_keeps_no_event_while_it_waits_for_the_next():
+async def test_watch_keeps_no_event_while_it_waits_for_the_next(type_):
     body = b'{"type": "ADDED", "object": %s}\n' % with_field(b'"%s"' % (b"a" * 4 * MIB))
-    async with connected(streaming(lambda: [body], pause=30)) as (_, cluster):
+    async with connected(streaming(lambda: [body], pause=30), type_=type_) as (_, cluster):
         tracemalloc.start()
         try:
             async with aclosing(cluster.watch(SECRET, "team", "1", seconds=60)) as events:
