@@ -30,6 +30,9 @@ _log = logging.getLogger(__name__)
 _HELD_SECONDS = 0.25
 """How often a held signal is checked for whether its order has a status."""
 
+MOST_UNKNOWN = 20_000
+"""The limit on signals for orders that do not exist, which a tenant can cause faster than they are sent."""
+
 _BUSY_TASKS = 10
 """Above this many queued Temporal tasks, the backlog slows to one Ready order a second, so changes are not delayed."""
 
@@ -154,6 +157,8 @@ class WorkQueue:
         """
         while True:
             self._wake.clear()
+            if len(self._pending) > len(self._index) + MOST_UNKNOWN:
+                self._forget_unknown_orders()
             self._collect_due()
             while ref := self._due.pop():
                 signal = self._pending[ref]
@@ -173,6 +178,15 @@ class WorkQueue:
                     await self._wake.wait()
             except TimeoutError:
                 continue
+
+    def _forget_unknown_orders(self) -> None:
+        """Drops the signals for orders that do not exist. `RunRecovery` finds any run that is left of them."""
+        for ref in [ref for ref in self._pending if ref not in self._index]:
+            del self._pending[ref]
+            self._due.discard(ref)
+            metrics.SIGNALS.add(1, {"outcome": "forgotten"})
+        self._queue = [entry for entry in self._queue if entry[2] in self._pending]
+        heapq.heapify(self._queue)
 
     def _collect_due(self) -> None:
         while self._queue and self._queue[0][0] <= time.monotonic():
