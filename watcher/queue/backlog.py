@@ -6,7 +6,7 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Sequence
 
-from watcher.index.orders import OrderIndex, Tenant
+from watcher.index.orders import OrderIndex
 from workflows.reconcile.order import OrderRef
 
 _Line = OrderedDict[OrderRef, None]
@@ -19,8 +19,8 @@ class FairQueue:
     """
 
     def __init__(self) -> None:
-        self._tenants: dict[OrderRef, Tenant] = {}
-        self._lines: OrderedDict[Tenant, tuple[_Line, _Line]] = OrderedDict()
+        self._tenants: dict[OrderRef, str] = {}
+        self._lines: OrderedDict[str, tuple[_Line, _Line]] = OrderedDict()
 
     def __len__(self) -> int:
         return len(self._tenants)
@@ -28,7 +28,7 @@ class FairQueue:
     def __contains__(self, ref: OrderRef) -> bool:
         return ref in self._tenants
 
-    def add(self, ref: OrderRef, tenant: Tenant, *, first: bool = False) -> None:
+    def add(self, ref: OrderRef, tenant: str, *, first: bool = False) -> None:
         """Adds an order. One that is queued already keeps its place, unless `first` moves it ahead."""
         tenant = self._tenants.setdefault(ref, tenant)
         ahead, behind = self._lines.setdefault(tenant, (_Line(), _Line()))

@@ -205,7 +205,7 @@ class WorkQueue:
         signal = self._in_flight[ref]
         signalled_at = time.monotonic()
         try:
-            outcome = await self._signaller.send_signal(ref, self._index.plane(ref))
+            outcome = await self._signaller.send_signal(ref, self._index.tenant(ref) if ref in self._index else None)
         except SignalNotAccepted as error:
             self._retry_later(ref, signal, error)
         else:

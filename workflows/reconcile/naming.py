@@ -101,12 +101,14 @@ def claim_name(plane: str, kind: str, scope: str, name: str, *, case_sensitive: 
 
 
 @replayed
-def fairness_key(plane: str, order: OrderRef) -> str:
-    """Temporal's fairness key for the order's tenant: its plane (`namespace/name`), cluster and namespace.
+def fairness_key(order: OrderRef, *, is_assigned: bool) -> str:
+    """Returns the key by which tenants take turns, in the watcher and in Temporal: `namespace` or `namespace@cluster`.
 
-    The server's limit is 64 bytes, and two long names must not share a key.
+    Each key gets an equal share, so it contains no name that a tenant can choose freely. The orders of a cluster that
+    no ControlPlane allows share one key. Temporal's limit is 64 bytes, and two long names must not share a key.
     """
-    key = f"{plane}:{order.namespace}" + (f"@{order.cluster}" if order.cluster else "")
+    namespace = order.namespace if is_assigned else "(unassigned)"
+    key = namespace + (f"@{order.cluster}" if order.cluster else "")
     return key if len(key.encode()) <= 64 else hashlib.sha256(key.encode()).hexdigest()
 
 

@@ -19,7 +19,6 @@ from tests.support.waiting import until
 from tests.support.watcher.forwarder import forwarding
 from tests.support.watcher.place import Mine, Place, operator, place_on, quiet, watching
 from tests.support.watcher.runs import state, until_state
-from watcher.index.dependencies import Plane
 from watcher.queue.signals import TemporalSignaller
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.reconcile.order import OrderRef
@@ -57,10 +56,10 @@ class Real(Mine):
         super().__init__(namespace)
         self._through = through
 
-    async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
+    async def send_signal(self, ref: OrderRef, tenant: str | None) -> str:
         if ref.namespace in self.namespaces:
-            await self._through.send_signal(ref, plane)
-        return await super().send_signal(ref, plane)
+            await self._through.send_signal(ref, tenant)
+        return await super().send_signal(ref, tenant)
 
     async def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
         async for ref in self._through.open_runs(kind):

@@ -7,7 +7,6 @@ import time
 from collections.abc import AsyncIterator
 from typing import Any
 
-from watcher.index.dependencies import Plane
 from watcher.queue.signals import SignalNotAccepted
 from workflows.api.lockout import Lockout
 from workflows.reconcile.order import OrderRef
@@ -131,8 +130,8 @@ class Recorder:
         self.at_once = 0
         self.most_at_once = 0
 
-    async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
-        start = plane is not None
+    async def send_signal(self, ref: OrderRef, tenant: str | None) -> str:
+        start = tenant is not None
         self.tries += 1
         self.at_once += 1
         self.most_at_once = max(self.most_at_once, self.at_once)

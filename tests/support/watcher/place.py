@@ -21,7 +21,6 @@ from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.index.dependencies import Plane
 from watcher.informer.stream import StreamTimings
 from watcher.queue.rates import RateLimits
 from watcher.queue.signals import Signaller
@@ -161,10 +160,10 @@ class Mine(Recorder):
         super().__init__()
         self.namespaces = namespaces
 
-    async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
-        if plane is not None and ref not in self.open:
+    async def send_signal(self, ref: OrderRef, tenant: str | None) -> str:
+        if tenant is not None and ref not in self.open:
             self.open.append(ref)
-        return await super().send_signal(ref, plane) if ref.namespace in self.namespaces else "rung"
+        return await super().send_signal(ref, tenant) if ref.namespace in self.namespaces else "rung"
 
     def take(self) -> list[OrderRef]:
         """The signals since the last call."""

@@ -20,7 +20,7 @@ async def test_the_run_of_a_lockout_is_not_reported_as_a_run_without_an_order(te
     lease = {"namespace": "openstack", "name": "lockout"}
     lockout = await client.start_workflow(contract.WORKFLOW, lease, id="Lockout:openstack/lockout", task_queue=queue)
     orphan = ref("doctor", "orphan")
-    await TemporalSignaller(client, queue).send_signal(orphan, ("openstack", "cp"))
+    await TemporalSignaller(client, queue).send_signal(orphan, "team-a")
     await until(lambda: client.count_workflows(f'TaskQueue = "{queue}"'), lambda listed: listed.count == 2)
 
     checks = await check_order_workflows(client, queue, OrderList(orders=[], unread=[]))
@@ -35,7 +35,7 @@ async def test_the_run_of_a_lockout_is_not_reported_as_a_run_without_an_order(te
 async def test_run_that_began_after_the_listing_of_the_orders_is_not_reported(temporal_env):
     client, queue, new = temporal_env.client, "doctor-later", ref("doctor", "new")
     began = datetime.now(UTC)
-    await TemporalSignaller(client, queue).send_signal(new, ("openstack", "cp"))
+    await TemporalSignaller(client, queue).send_signal(new, "team-a")
     await until(lambda: client.count_workflows(f'TaskQueue = "{queue}"'), lambda listed: listed.count == 1)
 
     (now,) = await check_order_workflows(client, queue, OrderList(), listed_at=began)

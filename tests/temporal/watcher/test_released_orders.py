@@ -12,7 +12,6 @@ from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.index.dependencies import Plane
 from watcher.queue.signals import TemporalSignaller
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
@@ -27,9 +26,9 @@ class Passed(Recorder):
         super().__init__()
         self._through = through
 
-    async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
-        outcome = await self._through.send_signal(ref, plane)
-        await super().send_signal(ref, plane)
+    async def send_signal(self, ref: OrderRef, tenant: str | None) -> str:
+        outcome = await self._through.send_signal(ref, tenant)
+        await super().send_signal(ref, tenant)
         return outcome
 
 

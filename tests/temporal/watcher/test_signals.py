@@ -21,7 +21,7 @@ from watcher.queue.signals import SignalNotAccepted, TemporalSignaller
 from workflows.reconcile.order import OrderRef
 from workflows.run import search
 
-PLANE = ("openstack", "cp")
+TENANT = "team-a@edge-1"
 QUEUE = "nobody-polls-this"
 
 
@@ -39,9 +39,9 @@ async def test_a_missing_run_is_started_and_an_open_one_is_signalled(
 ) -> None:
     client, ref = temporal_env.client, fresh("edge-1")
     signaller = TemporalSignaller(client, QUEUE)
-    assert await signaller.send_signal(ref, PLANE) == "rung"
+    assert await signaller.send_signal(ref, TENANT) == "rung"
     run = await client.get_workflow_handle(ref.workflow_id).describe()
-    assert await signaller.send_signal(ref, PLANE) == "rung"
+    assert await signaller.send_signal(ref, TENANT) == "rung"
     assert (await client.get_workflow_handle(ref.workflow_id).describe()).run_id == run.run_id, "never two"
     assert (await events(client, ref)).count(EventType.EVENT_TYPE_WORKFLOW_EXECUTION_SIGNALED) == 2
     assert run.workflow_type == "KeystoneProject"
@@ -50,25 +50,28 @@ async def test_a_missing_run_is_started_and_an_open_one_is_signalled(
     assert run.typed_search_attributes[search.KIND] == "KeystoneProject"
     assert run.typed_search_attributes[search.NAMESPACE] == "team-a"
     assert run.task_queue == QUEUE
-    assert run.raw_description.workflow_execution_info.priority.fairness_key == "openstack/cp:team-a@edge-1", (
+    assert run.raw_description.workflow_execution_info.priority.fairness_key == TENANT, (
         "one tenant's storm delays no other's"
     )
 
 
-async def test_plane_name_with_non_ascii_characters_does_not_break_the_signal(
+async def test_open_run_gets_another_fairness_key_when_its_assignment_changes(
     temporal_env: WorkflowEnvironment,
 ) -> None:
-    """Only its run can report that the plane does not exist."""
-    signaller = TemporalSignaller(temporal_env.client, QUEUE)
-    for letter in "é漢😀":
-        assert await signaller.send_signal(fresh(), ("openstack", letter * 60)) == "rung"
+    client, ref = temporal_env.client, fresh("edge-1")
+    signaller = TemporalSignaller(client, QUEUE)
+    await TemporalSignaller(client, QUEUE).send_signal(ref, "openstack/as-in-0.9.0:team-a@edge-1")
+    for tenant in ("(unassigned)@edge-1", TENANT, "(unassigned)@edge-1"):
+        await signaller.send_signal(ref, tenant)
+        run = await client.get_workflow_handle(ref.workflow_id).describe()
+        assert run.raw_description.workflow_execution_info.priority.fairness_key == tenant
 
 
 async def test_run_starts_without_arguments_or_timeouts_and_with_unlimited_retries(
     temporal_env: WorkflowEnvironment,
 ) -> None:
     client, ref = temporal_env.client, fresh()
-    await TemporalSignaller(client, QUEUE).send_signal(ref, PLANE)
+    await TemporalSignaller(client, QUEUE).send_signal(ref, TENANT)
     history = await client.get_workflow_handle(ref.workflow_id).fetch_history()
     started = history.events[0].workflow_execution_started_event_attributes
     assert not started.input.payloads
@@ -83,10 +86,10 @@ async def test_signal_after_a_terminated_run_starts_a_new_run_under_the_same_wor
 ) -> None:
     client, ref = temporal_env.client, fresh()
     signaller = TemporalSignaller(client, QUEUE)
-    await signaller.send_signal(ref, PLANE)
+    await signaller.send_signal(ref, TENANT)
     first = await client.get_workflow_handle(ref.workflow_id).describe()
     await client.get_workflow_handle(ref.workflow_id).terminate()
-    assert await signaller.send_signal(ref, PLANE) == "rung"
+    assert await signaller.send_signal(ref, TENANT) == "rung"
     second = await client.get_workflow_handle(ref.workflow_id).describe()
     assert second.run_id != first.run_id
     assert second.status is WorkflowExecutionStatus.RUNNING
@@ -96,7 +99,7 @@ async def test_deleted_order_is_signalled_but_no_run_is_started(temporal_env: Wo
     client, ref = temporal_env.client, fresh()
     signaller = TemporalSignaller(client, QUEUE)
     assert await signaller.send_signal(ref, None) == "nobody"
-    await signaller.send_signal(ref, PLANE)
+    await signaller.send_signal(ref, TENANT)
     assert await signaller.send_signal(ref, None) == "signalled"
     await client.get_workflow_handle(ref.workflow_id).terminate()
     assert await signaller.send_signal(ref, None) == "nobody"
@@ -114,7 +117,7 @@ async def test_open_runs_lists_and_counts_only_running_workflows_of_the_kind(tem
     client, home, away, ended = temporal_env.client, fresh(), fresh("edge-1"), fresh()
     signaller = TemporalSignaller(client, QUEUE)
     for ref in (home, away, ended):
-        await signaller.send_signal(ref, PLANE)
+        await signaller.send_signal(ref, TENANT)
     await client.get_workflow_handle(ended.workflow_id).terminate()
     await client.start_workflow("Other", id=f"not-an-order-{home.name}", task_queue=QUEUE)
     seen: set[OrderRef] = set()
@@ -139,7 +142,7 @@ async def test_signal_to_a_missing_temporal_namespace_raises_a_not_accepted_erro
     where = temporal_env.client.service_client.config.target_host
     nowhere = await Client.connect(where, namespace="no-such-namespace")
     with pytest.raises(SignalNotAccepted, match="NOT_FOUND"):
-        await TemporalSignaller(nowhere, QUEUE).send_signal(fresh(), PLANE)
+        await TemporalSignaller(nowhere, QUEUE).send_signal(fresh(), TENANT)
     with pytest.raises(SignalNotAccepted, match="NOT_FOUND"):
         await TemporalSignaller(nowhere, QUEUE).send_signal(fresh(), None)
 
@@ -149,9 +152,9 @@ async def test_overlong_workflow_id_is_refused_without_calling_temporal(
 ) -> None:
     signaller = TemporalSignaller(temporal_env.client, QUEUE)
     ref = fresh().model_copy(update={"name": "x" * 250})
-    for plane in (PLANE, None):
+    for tenant in (TENANT, None):
         with pytest.raises(SignalNotAccepted, match="recreate it with a shorter name") as caught:
-            await signaller.send_signal(ref, plane)
+            await signaller.send_signal(ref, tenant)
         assert not caught.value.affects_all
     with pytest.raises(RPCError):
         await temporal_env.client.get_workflow_handle(ref.workflow_id).describe()
@@ -168,7 +171,7 @@ async def test_stopped_runs_returns_each_cancelled_or_terminated_run_once(tempor
             return world.ref in await signaller.stopped_runs()
 
         for runs, stop in enumerate((flow.handle.cancel, flow.handle.terminate), 1):
-            await signaller.send_signal(world.ref, PLANE)
+            await signaller.send_signal(world.ref, TENANT)
             await flow.idle(runs)
             assert not await returned()
             await stop()
@@ -179,7 +182,7 @@ async def test_stopped_runs_returns_each_cancelled_or_terminated_run_once(tempor
 async def test_queued_tasks_are_counted(temporal_env: WorkflowEnvironment) -> None:
     signaller = TemporalSignaller(temporal_env.client, "one-slow-worker")
     for _ in range(5):
-        await signaller.send_signal(fresh(), PLANE)
+        await signaller.send_signal(fresh(), TENANT)
     # The server lists a poller for some minutes after its last request.
     queue = TaskQueue(name="one-slow-worker")
     poll = PollWorkflowTaskQueueRequest(namespace=temporal_env.client.namespace, task_queue=queue, identity="slow")
@@ -195,7 +198,7 @@ async def test_resync_of_an_order_without_a_running_workflow_affects_no_other_or
     temporal_env: WorkflowEnvironment,
 ) -> None:
     signaller, closed = TemporalSignaller(temporal_env.client, QUEUE), fresh()
-    await signaller.send_signal(closed, PLANE)
+    await signaller.send_signal(closed, TENANT)
     await temporal_env.client.get_workflow_handle(closed.workflow_id).terminate()
     for ref in (fresh(), closed):
         with pytest.raises(SignalNotAccepted, match="no running workflow") as rejected:

@@ -20,7 +20,7 @@ async def test_only_runs_of_our_orders_move_to_the_new_task_queue(temporal_env: 
     ours, foreign = ref("queues", "ours"), ref("queues", "foreign")
     old, new = TemporalSignaller(client, "old-queue"), TemporalSignaller(client, "new-queue")
     for each in (ours, foreign):
-        await old.send_signal(each, ("openstack", "cp"))
+        await old.send_signal(each, "team-a")
     await until(new.stranded_runs, lambda found: {ours, foreign} <= set(found))
     (check,) = await check_other_task_queues(client, "new-queue")
     assert "on a task queue other than new-queue" in check.text

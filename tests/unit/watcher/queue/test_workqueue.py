@@ -11,7 +11,7 @@ import pytest
 
 from tests.support import clock
 from tests.support.waiting import until
-from tests.support.watcher.objects import Recorder, ref
+from tests.support.watcher.objects import Recorder, plane, ref
 from watcher.index.orders import OrderIndex
 from watcher.queue.rates import RateLimits
 from watcher.queue.signals import SignalNotAccepted
@@ -25,6 +25,9 @@ class Tower:
     def __init__(self, rates: RateLimits) -> None:
         self.signaller = Recorder()
         self.index = OrderIndex(REGISTRY)
+        assigning = plane()
+        assigning["spec"]["namespaceAssignments"].append({"namespace": "team-b"})
+        self.index.record_plane(("openstack", "cp"), assigning)
         self.queue = WorkQueue(self.signaller, self.index, rates)
         self.inputs = asyncio.ensure_future(self.queue.run())
 
@@ -272,26 +275,40 @@ async def test_event_for_an_order_in_the_backlog_causes_only_one_signal(tower: T
 
 
 @pytest.mark.parametrize("cold", [False, True])
-@pytest.mark.parametrize(
-    ("plane", "namespace", "cluster"), [("cp-ext", "team-a", ""), ("cp", "team-b", ""), ("cp", "team-a", "edge-1")]
-)
+@pytest.mark.parametrize(("namespace", "cluster"), [("team-b", ""), ("team-a", "edge-1"), ("unassigned", "")])
 @clock.virtual
-async def test_signals_alternate_between_tenants(
-    tower: Tower, cold: bool, plane: str, namespace: str, cluster: str
-) -> None:
+async def test_signals_alternate_between_tenants(tower: Tower, cold: bool, namespace: str, cluster: str) -> None:
     many, other = (
         [ref(f"o{n}") for n in range(500)],
         ref("other").model_copy(update={"namespace": namespace, "cluster": cluster}),
     )
     for each in many:
         tower.index.put(each, ("openstack", "cp"))
-    tower.index.put(other, ("openstack", plane))
+    tower.index.put(other, ("openstack", "cp"))
     if cold:
         tower.queue.add_to_backlog([*many, other], [])
     else:
         tower.queue.enqueue([*many, other])
     await until(lambda: len(tower.signaller.signals) >= 3)
     assert tower.signaller.signalled[:3] == [many[0], other, many[1]]
+
+
+@pytest.mark.parametrize(
+    ("namespace", "plane_name", "cluster"),
+    [("team-b", "missing-{}", ""), ("flood", "missing-{}", ""), ("flood-{}", "cp", "edge-1")],
+)
+@clock.virtual
+async def test_names_that_a_tenant_chooses_give_it_no_further_turns(
+    tower: Tower, namespace: str, plane_name: str, cluster: str
+) -> None:
+    flood = [ref(f"o{n}", namespace.format(n), cluster) for n in range(600)]
+    for n, each in enumerate(flood):
+        tower.index.put(each, ("openstack", plane_name.format(n)))
+    tower.index.put(ref("bystander"), ("openstack", "cp"))
+    tower.queue.enqueue([*flood, ref("bystander")])
+    await until(lambda: len(tower.signaller.signals) >= 2)
+    assert tower.signaller.signalled[:2] == [flood[0], ref("bystander")]
+    assert {tower.index.tenant(each) for each in flood} == {"(unassigned)@edge-1" if cluster else "(unassigned)"}
 
 
 @pytest.mark.parametrize("cold", [False, True])

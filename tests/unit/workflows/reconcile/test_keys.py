@@ -122,8 +122,8 @@ def import_of_allowed_role(role: str, generation: str) -> str:
 KEYS: Table = {
     "plane": lambda namespace, name: plane(name, namespace).key,
     "workflow id": lambda kind, cluster, namespace, name: ref(cluster, namespace, name, kind).workflow_id,
-    "fairness": lambda plane_key, cluster, namespace: fairness_key(plane_key, ref(cluster, namespace)),
-    "hashed fairness": lambda plane_key, cluster, namespace: fairness_key(plane_key * 30, ref(cluster, namespace)),
+    "fairness": lambda cluster, namespace: fairness_key(ref(cluster, namespace), is_assigned=True),
+    "hashed fairness": lambda cluster, namespace: fairness_key(ref(cluster, "n" * 64 + namespace), is_assigned=True),
     "claim of an order": lambda plane_key, uid: own_claim(ref(), ObservedOrder(uid=uid, plane_key=plane_key)),
     "claim of a grant": lambda role, actor, project: grants.lease(children(ref()), grants.Grant(role, actor, project)),
     "claim of a user": lambda plane_name, domain, name: users.claim(plane(plane_name, domain=domain), name),
