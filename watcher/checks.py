@@ -1,7 +1,7 @@
 """Checks at startup that the management cluster has the CRDs and RBAC permissions that the watcher needs.
 
 An unreachable API server is retried. A missing permission or CRD stops the watcher with a message that explains the
-fix.
+fix. Any other failure of a single kind is only logged.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from watcher.settings import WatcherSettings
 from worker.runtime.startup import CannotStart, ListResult, retry_transient_errors, try_list
 from workflows.api.kinds import LEASE, SECRET, Kind
 from workflows.declaration.kind import Registry
+from workflows.reconcile.concurrency import run_concurrently
 from workflows.reconcile.settings import install_command
 
 _log = logging.getLogger(__name__)
@@ -28,9 +29,14 @@ _NOTHING = {"c5c3.io/start-check": "none"}
 
 async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: Registry) -> None:
     """Waits for the management cluster. Raises `CannotStart` if a permission or an order's CRD is missing there."""
+    # This first list waits for the API server. The others run concurrently, because each failing kind takes seconds.
+    registrations = await _list_with_retries(
+        cluster, SECRET, settings.clusters_namespace, REGISTRATION_LABEL | _NOTHING
+    )
+    sources = sources_of(registry)
+    results = await run_concurrently(*(_list_with_retries(cluster, source.kind, None, _NOTHING) for source in sources))
     missing: list[str] = []
-    for source in sources_of(registry):
-        result = await _list_with_retries(cluster, source.kind, None, _NOTHING)
+    for source, result in zip(sources, results, strict=True):
         if result is ListResult.UNKNOWN_KIND and source.is_order:
             raise _missing_crd_error(source.kind, settings)
         if result is ListResult.UNKNOWN_KIND:
@@ -38,10 +44,9 @@ async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: R
         elif result is ListResult.FORBIDDEN:
             missing.append(_resource_name(source.kind))
 
-    result = await _list_with_retries(cluster, SECRET, settings.clusters_namespace, REGISTRATION_LABEL | _NOTHING)
-    if result is ListResult.UNKNOWN_KIND:
+    if registrations is ListResult.UNKNOWN_KIND:
         _log_missing_kind(SECRET)
-    elif result is ListResult.FORBIDDEN:
+    elif registrations is ListResult.FORBIDDEN:
         missing.append(f"secrets in namespace {settings.clusters_namespace}")
     if missing := list(dict.fromkeys(missing)):
         raise CannotStart(

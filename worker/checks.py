@@ -28,6 +28,7 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.declaration.kind import Registry
+from workflows.reconcile.concurrency import run_concurrently
 from workflows.reconcile.naming import REFERENCE_LEASE, WATCHER_LEASE
 from workflows.reconcile.settings import install_command
 
@@ -41,7 +42,7 @@ _POLL_SECONDS = 1.0
 async def check_cluster(
     cluster: Cluster, settings: WorkerSettings, registry: Registry, *, timeout: float | None = None
 ) -> None:
-    """Raises CannotStart if a required kind cannot be read, or if CobaltCore is serving the same cluster."""
+    """Raises CannotStart if a required CRD or permission is missing, or if CobaltCore serves the same cluster."""
     if timeout is None:
         timeout = startup_patience()
     await _wait_for_cluster(cluster, settings, timeout)
@@ -84,16 +85,19 @@ async def _wait_for_cluster(cluster: Cluster, settings: WorkerSettings, timeout:
 
 async def _describe_missing_crds(cluster: Cluster, kinds: Sequence[Kind], namespace: str) -> str:
     """Returns the kinds that are not served, as text for a message."""
-    missing = []
-    for kind in kinds:
+
+    async def is_served(kind: Kind) -> bool:
         try:
-            if not await has_crd(cluster, kind, namespace):
-                missing.append(f"{kind.kind} ({kind.api_version})")
+            return await has_crd(cluster, kind, namespace)
         except ClusterError as error:
             if error.status == 403:
                 raise _permission_error(kind, error) from None
             raise
-    return ", ".join(missing)
+
+    # Ask concurrently, because each failing kind takes seconds.
+    answers = await run_concurrently(*map(is_served, kinds))
+    missing = [kind for kind, served in zip(kinds, answers, strict=True) if not served]
+    return ", ".join(f"{kind.kind} ({kind.api_version})" for kind in missing)
 
 
 def _permission_error(kind: Kind, error: ClusterError) -> CannotStart:

@@ -3,37 +3,54 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import chain
+from typing import NamedTuple
 
-from activities.clients.errors import NotServed
+from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import ClusterReader, Object
 from workflows.api.kinds import LEASE, Kind
 from workflows.api.lockout import Lockout
 from workflows.declaration import owners
 from workflows.declaration.kind import OrderKind
 from workflows.declaration.steps import cutoffs_for
+from workflows.reconcile.concurrency import run_concurrently
 from workflows.reconcile.order import OrderRef
+
+
+class FoundOrders(NamedTuple):
+    """The orders that were found. `unlisted` has the error of each kind of children by which more might be found."""
+
+    orders: list[OrderRef]
+    unlisted: dict[Kind, ClusterError]
 
 
 async def find_orders(
     management: ClusterReader, kind: OrderKind, lockout: Lockout, *, with_traces: bool
-) -> list[OrderRef]:
+) -> FoundOrders:
     """Returns the namespace's orders of this kind that have a claim, or a child that gives access.
 
     with_traces  also lists the kinds in each cutoff's `traces`, such as Secrets, to find an unfinished revocation
     """
     cutoffs = cutoffs_for(lockout, kind.cutoffs)
     if not cutoffs:
-        return []
+        return FoundOrders([], {})
     child_kinds = [cutoff.child for cutoff in cutoffs]
     if with_traces:
         child_kinds += [trace for cutoff in cutoffs for trace in cutoff.trace_kinds]
 
     labels = owners.selector(kind, lockout)
-    children: list[Object] = []
-    for child_kind in dict.fromkeys(child_kinds):
-        children += await _list(management, child_kind, lockout.plane_namespace, labels)
+    unlisted = {}
+
+    async def children_of(child_kind: Kind) -> list[Object]:
+        try:
+            return await _list(management, child_kind, lockout.plane_namespace, labels)
+        except ClusterError as error:
+            unlisted[child_kind] = error
+            return []
+
     claims = await _list(management, LEASE, lockout.plane_namespace, labels)
-    return owners.owners(kind, lockout, children, claims)
+    by_kind = await run_concurrently(*map(children_of, dict.fromkeys(child_kinds)))
+    return FoundOrders(owners.owners(kind, lockout, chain.from_iterable(by_kind), claims), unlisted)
 
 
 async def _list(management: ClusterReader, kind: Kind, namespace: str, labels: Mapping[str, str]) -> list[Object]:

@@ -1,8 +1,8 @@
 """Decides which orders are signalled when the watcher begins to watch a cluster.
 
 An order that is not Ready always is. A Ready order is signalled if it differs from the checkpoint. Both wait for the
-first lists of all kinds: an order that is reconciled earlier could lose a child before its list, and no event would
-report that.
+first lists: an order that is reconciled earlier could lose a child before its list, and no event would report that.
+After `HELD_SECONDS`, an order waits only for the kinds that it needs, because one kind may stay unlistable.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from watcher.index.orders import OrderIndex
 from watcher.informer.stream import Stream, cluster_name
@@ -22,6 +22,7 @@ HELD_SECONDS = 10.0
 """How long orders that are not Ready wait for the lists."""
 COMPARED_SECONDS = 120.0
 """How long Ready orders wait. An order whose children are not listed by then differs from the checkpoint."""
+_RECHECK_SECONDS = 1.0
 
 _log = logging.getLogger(__name__)
 
@@ -34,13 +35,14 @@ class StartupSignals:
         self._queue = queue
         self._checkpoint = checkpoint
         self._held: dict[str, list[OrderRef]] = {}
-        self._listing: set[str] = set()
+        self._listing: dict[str, set[str]] = {}
+        """The clusters whose first lists are incomplete, each with the kinds of orders that still wait for one."""
         self._compared: set[str] = set()
 
     def begin(self, cluster: str) -> None:
         """Begins to hold the cluster's orders. Call it before the cluster's streams run."""
         self._held[cluster] = []
-        self._listing.add(cluster)
+        self._listing[cluster] = set(self._index.registry.resources)
 
     def listed(self, cluster: str, unconverged: Sequence[OrderRef]) -> None:
         """Receives the orders that a kind's first list shows as not Ready, and queues their signals.
@@ -56,15 +58,18 @@ class StartupSignals:
         return cluster not in self._listing
 
     def undecided(self) -> set[OrderRef]:
-        """Returns the orders that depend on a cluster whose first lists are not complete."""
-        return {ref for cluster in self._listing for ref in self._dependent_orders(cluster)}
+        """Returns the orders that still wait for a first list on a cluster that they depend on."""
+        return {ref for cluster, kinds in self._listing.items() for ref in self._dependent_orders(cluster, kinds)}
 
     def end(self, cluster: str) -> None:
-        """Forgets a cluster whose streams have ended."""
-        self._listing.discard(cluster)
+        """Forgets a cluster whose first lists are complete, or whose streams have ended."""
+        self._listing.pop(cluster, None)
 
-    async def run(self, cluster: str, streams: Sequence[Stream]) -> None:
-        """Waits for these streams' first lists, and adds the cluster's orders that need a signal to the backlog."""
+    async def run(self, cluster: str, streams: Sequence[Stream], on_listed: Callable[[], None]) -> None:
+        """Waits for these streams' first lists, and adds the cluster's orders that need a signal to the backlog.
+
+        `on_listed` is called whenever the lists for further kinds of orders are complete.
+        """
         started_at = time.monotonic()
         # When a cluster reconnects, the checkpoint from startup is outdated, so all of its Ready orders are signaled.
         is_again = cluster in self._compared
@@ -74,21 +79,30 @@ class StartupSignals:
         in_time = await _wait_for_first_lists(streams, HELD_SECONDS)
         unconverged = self._held.pop(cluster)
         self._queue.add_to_backlog(unconverged, ())
-        # One list that never completes must not keep the Ready orders from being checked.
-        if not await _wait_for_first_lists(streams, COMPARED_SECONDS - HELD_SECONDS):
-            self._enqueue_ready(cluster, all_orders=is_again)
-            await _wait_for_first_lists(streams)
 
-        # Now that all lists are complete, signal again the orders that may have been reconciled earlier, because the
-        # watcher could have missed the deletion of a child.
-        once_more: list[OrderRef] = []
-        if cluster:
-            once_more += [ref for ref in self._index.with_keystone_on(cluster) if not self._index.is_ready(ref)]
-        if not in_time:
-            once_more += unconverged
-        self._queue.add_to_backlog((), once_more)
-        signalled, orders = self._enqueue_ready(cluster, all_orders=is_again)
-        self._listing.discard(cluster)
+        waiting_kinds = self._listing[cluster]
+        signalled = orders = 0
+        is_overdue = False
+        while True:
+            unlisted = {stream.kind for stream in streams if not stream.answered.is_set()}
+            blocked = {kind for resource in unlisted for kind in self._index.kinds_that_need(resource)}
+            if complete := waiting_kinds - blocked:
+                waiting_kinds -= complete
+                self._enqueue_unready_again(cluster, complete, () if in_time else unconverged)
+                added, ready = self._enqueue_ready(cluster, complete, all_orders=is_again)
+                signalled += added
+                orders += ready
+                on_listed()
+            if not unlisted:
+                break
+            if not is_overdue and time.monotonic() - started_at >= COMPARED_SECONDS:
+                # A list that never completes must not keep the Ready orders that need it from being checked.
+                is_overdue = True
+                self._enqueue_ready(cluster, waiting_kinds, all_orders=is_again)
+                on_listed()
+            await _wait_for_first_lists(streams, _RECHECK_SECONDS)
+
+        self.end(cluster)
         own = [stream for stream in streams if stream.cluster.name == cluster]
         _log.info(
             "watching %s: %d of %d kinds are installed, listed in %.1f s; %d of %d Ready orders will be checked",
@@ -96,21 +110,32 @@ class StartupSignals:
             time.monotonic() - started_at, signalled, orders,
         )  # fmt: skip
 
-    def _dependent_orders(self, cluster: str) -> list[OrderRef]:
-        """Returns the orders on the cluster, and those whose Keystone is there. For the management cluster: all."""
-        beside = self._index.with_keystone_on(cluster)
-        return [ref for ref in self._index if cluster in ("", ref.cluster) or ref in beside]
+    def _dependent_orders(self, cluster: str, kinds: Collection[str]) -> list[OrderRef]:
+        """Returns the orders of these kinds that are on the cluster, or whose Keystone is there.
 
-    def _enqueue_ready(self, cluster: str, *, all_orders: bool) -> tuple[int, int]:
-        """Adds to the backlog the cluster's Ready orders that differ from the checkpoint.
+        All orders depend on the management cluster.
+        """
+        beside = self._index.with_keystone_on(cluster)
+        return [ref for ref in self._index if ref.kind in kinds and (cluster in ("", ref.cluster) or ref in beside)]
+
+    def _enqueue_unready_again(self, cluster: str, kinds: Collection[str], early: Sequence[OrderRef]) -> None:
+        """Signals the orders that may have been reconciled before their lists, and may have lost a child unnoticed."""
+        beside = self._index.with_keystone_on(cluster) if cluster else ()
+        unready = [ref for ref in beside if not self._index.is_ready(ref)]
+        self._queue.add_to_backlog((), [ref for ref in (*unready, *early) if ref.kind in kinds])
+
+    def _enqueue_ready(self, cluster: str, kinds: Collection[str], *, all_orders: bool) -> tuple[int, int]:
+        """Adds to the backlog the cluster's Ready orders of these kinds that differ from the checkpoint.
 
         It adds all Ready orders if `all_orders` is set, or if the checkpoint is from another release. Returns the
         number of added orders and the number of Ready orders.
         """
         # Skip the orders on other clusters that are still being listed. The `run` call for each of those handles them.
-        others = self._listing - {cluster}
+        others = {name: waiting for name, waiting in self._listing.items() if name != cluster}
         ready = [
-            ref for ref in self._dependent_orders(cluster) if self._index.is_ready(ref) and ref.cluster not in others
+            ref
+            for ref in self._dependent_orders(cluster, kinds)
+            if self._index.is_ready(ref) and ref.kind not in others.get(ref.cluster, ())
         ]
         changed = self._checkpoint.changed(ready)
         trusts_checkpoint = self._checkpoint.is_current and not all_orders
@@ -122,7 +147,7 @@ class StartupSignals:
         return len(wanted), len(ready)
 
 
-async def _wait_for_first_lists(streams: Sequence[Stream], seconds: float | None = None) -> bool:
+async def _wait_for_first_lists(streams: Sequence[Stream], seconds: float) -> bool:
     """Waits until each stream has listed its kind or found it unserved. Returns False on a timeout."""
     try:
         async with asyncio.timeout(seconds):

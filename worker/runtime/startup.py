@@ -13,7 +13,8 @@ from typing import Any, TypeVar
 
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
-from workflows.api.kinds import Kind
+from workflows.api.kinds import LEASE, Kind
+from workflows.reconcile.naming import WATCHER_LEASE
 
 _log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -64,12 +65,31 @@ async def retry_transient_errors(
 
 
 async def has_crd(cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str] | None = None) -> bool:
-    """Lists the kind, and returns False if its CRD is missing. Raises any other `ClusterError`, such as a 403."""
+    """Lists the kind, and returns False if its CRD is missing. Raises for a 401 or 403, or if the API server fails.
+
+    A failure of this kind alone, such as that of its conversion webhook, is only logged. It must not stop the start,
+    because most orders do not need the kind.
+    """
     try:
         await cluster.list(kind, namespace, labels=labels, metadata_only=True)
     except NotServed:
         return False
+    except ClusterError as error:
+        if error.status in (401, 403):
+            raise
+        await _raise_if_server_fails(cluster)
+        _log.warning(
+            "starting although %s cannot be listed, which affects the orders that need it: %s", kind.kind, error
+        )
     return True
+
+
+async def _raise_if_server_fails(cluster: Cluster) -> None:
+    try:
+        await cluster.list(LEASE, name=WATCHER_LEASE, metadata_only=True)
+    except ClusterError as error:
+        if error.status != 403:
+            raise
 
 
 class ListResult(Enum):

@@ -9,18 +9,15 @@ from activities.step.functions import implements
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import revoke_all_generations
-from workflows.children.progress import LockoutProgress, nothing_to_do, progress_from_removal
+from workflows.children.progress import LockoutProgress, progress_from_removal
 from workflows.rabbitmqvhost import kind
 from workflows.rabbitmqvhost.topology import USER
 from workflows.reconcile.observed import Observed
 
 
 @implements(kind.CUT_OFF_USERS)
-async def cut_off_users(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
+async def cut_off_users(ctx: StepContext, _lockout: Lockout) -> LockoutProgress:
     """Records on the Vhost that all generations are revoked, and removes their users from the broker."""
-    if lockout.undo:
-        # The revocation is recorded on the Vhost, so the order's own reconciliation finishes removing the old users.
-        return nothing_to_do()
 
     def record_request(observed: Observed) -> LockoutProgress:
         vhost = ctx.children.find_owned(BROKER_VHOST, "vhost", observed)

@@ -35,13 +35,15 @@ def findings(
     actual_grants = {Grant.of(row) for row in state.grants}
     children = inventory.of_plane(plane)
     yield from _check_ordered_roles(children, actual_grants, inventory, state)
-    yield from _check_ordered_credentials(children, inventory, state)
+    if inventory.has_all(kinds.KORC_USER):
+        yield from _check_ordered_credentials(children, inventory, state)
     mistaken = _conflicting_inherited_grants(plane, inventory, actual_grants)
     yield from (_inherited_grant_finding(owned, grant, state) for grant, owned in mistaken.items())
-    for grant in actual_grants - ordered_grants(inventory.children) - mistaken.keys():
-        if grant.role_id not in state.accepted_role_ids:
-            yield from _check_unexpected_role(grant, own_resources, state)
-    yield from _check_unexpected_access(own_resources["user"], inventory.children, state)
+    if inventory.has_all(kinds.KORC_ROLE_ASSIGNMENT):
+        for grant in actual_grants - ordered_grants(inventory.children) - mistaken.keys():
+            if grant.role_id not in state.accepted_role_ids:
+                yield from _check_unexpected_role(grant, own_resources, state)
+    yield from _check_unexpected_access(own_resources["user"], inventory, state)
 
 
 def ordered_grants(children: Sequence[OwnedChild]) -> set[Grant]:
@@ -226,12 +228,14 @@ def _check_unexpected_role(
 
 
 def _check_unexpected_access(
-    users: Mapping[str, OwnedChild], children: Sequence[OwnedChild], state: KeystoneState
+    users: Mapping[str, OwnedChild], inventory: Inventory, state: KeystoneState
 ) -> Iterator[AuditFinding]:
     """Reports the group memberships, credentials and trusts that ordered users have, and that no order asked for.
 
     They matter because each is access that a rotation of the user's password does not end.
     """
+    children = inventory.children
+    knows_credentials = inventory.has_all(kinds.KORC_APPLICATION_CREDENTIAL)
     credentials = [owned for owned in children if owned.child.kind == kinds.KORC_APPLICATION_CREDENTIAL]
     ordered = {owned.child.status.id for owned in credentials}
     # Also match credentials by name, because a child that was restored from a backup has no ID until K-ORC can log in
@@ -245,7 +249,7 @@ def _check_unexpected_access(
             remedy = f"If that is not intended: openstack group remove user {group['id']} {id_}"
             yield owned.finding(Problem.UNORDERED, text, remedy)
         for row in state.credentials.get(id_, ()):
-            if row["id"] not in ordered and (id_, row["name"]) not in sought:
+            if knows_credentials and row["id"] not in ordered and (id_, row["name"]) not in sought:
                 text = f"{named} has the application credential {row['name']!r}"
                 remedy = f"{_DELETE} ({login.PRIVATE_CA}): {delete_credential(state.url, id_, row['id'])}"
                 yield owned.finding(Problem.UNORDERED, text, remedy)

@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import starmap
 from pathlib import Path
 
 from rich.console import Console
@@ -98,6 +99,7 @@ async def run_audit(
 
     findings = {finding for result in results.values() for finding in result.findings}
     errors = [failure.sentence for failure in inventory.failed_lists]
+    errors += [leftovers.describe_unlisted(kind, error) for kind, error in inventory.unlisted.items()]
     unchecked = _fold({not_checked(error, _SEE_DOCTOR) for error in errors})
     for result in results.values():
         folded = _fold(result.unchecked)
@@ -228,8 +230,11 @@ class _Audit:
         for check in (*searched.findings, *detached):
             if check.state is CheckState.FAIL:
                 findings.append(AuditFinding(problem=Problem.LEFT_OVER, text=check.text, remedy=check.remedy))
-        errors = [*searched.forbidden, *searched.failed]
-        unchecked = {not_checked(error, _SEE_DOCTOR) for error in searched.failed}
+        # `run_audit` reports the kinds that the inventory lacks too.
+        unlisted = {kind: error for kind, error in searched.unlisted.items() if inventory.has_all(kind)}
+        failed = [*searched.failed, *starmap(leftovers.describe_unlisted, unlisted.items())]
+        errors = [*searched.forbidden, *failed]
+        unchecked = {not_checked(error, _SEE_DOCTOR) for error in failed}
         return ComparisonResult(findings=findings, errors=errors, unchecked=unchecked)
 
     async def _audit_openbao(self, planes: list[ControlPlane], inventory: Inventory) -> ComparisonResult:
@@ -314,7 +319,8 @@ def _find_orders_without_children(
     for order in inventory.orders:
         if order.ref in with_children or order.control_plane not in keys or not inventory.is_serving(order):
             continue
-        if any(declaration.resource.group == KORC_GROUP for declaration in registry[order.kind].children):
+        korc_kinds = [child.resource for child in registry[order.kind].children if child.resource.group == KORC_GROUP]
+        if korc_kinds and inventory.has_all(*korc_kinds):
             yield AuditFinding(
                 problem=Problem.MISSING,
                 order=order.ref.workflow_id,

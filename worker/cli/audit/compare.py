@@ -118,10 +118,12 @@ def findings(
             yield from _check_changed_fields(resource_type, owned, row)
     yield from imports.find_renamed(children, state)
     yield from access.findings(plane, inventory, own_resources, state)
-    yield from _check_endpoints(plane, own_resources, all_resources, state)
+    if inventory.has_all(kinds.KORC_ENDPOINT):
+        yield from _check_endpoints(plane, own_resources, all_resources, state)
     yield from _services_of_the_same_type(own_resources, all_resources, state, shared_types)
-    yield from _find_leftovers(all_resources, state)
-    yield from _projects_without_order(inventory, all_resources, state)
+    yield from _find_leftovers(inventory, all_resources, state)
+    if inventory.has_all(kinds.KORC_PROJECT):
+        yield from _projects_without_order(inventory, all_resources, state)
     yield from unread.findings(children, own_resources["user"], state)
 
 
@@ -289,9 +291,11 @@ def _services_of_the_same_type(
             yield owned.finding(Problem.SAME_TYPE, text, remedy)
 
 
-def _find_leftovers(all_resources: Resources, state: KeystoneState) -> Iterator[AuditFinding]:
+def _find_leftovers(inventory: Inventory, all_resources: Resources, state: KeystoneState) -> Iterator[AuditFinding]:
     """Reports users and services that have an interim name, and no order."""
-    for resource_type in ("user", "service"):
+    for resource_type, kind in (("user", kinds.KORC_USER), ("service", kinds.KORC_SERVICE)):
+        if not inventory.has_all(kind):
+            continue
         for id_, row in state.rows[resource_type].items():
             name = row.get("name") or ""
             if name.startswith(adoption.INTERIM) and id_ not in all_resources[resource_type]:

@@ -19,7 +19,7 @@ import hvac
 from hvac.exceptions import Forbidden, InternalServerError, InvalidRequest, VaultError
 from requests import RequestException
 
-from activities.clients.errors import NotServed
+from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.cli.audit.finding import AuditFinding, ComparisonResult, Problem, not_checked
 from worker.cli.audit.inventory import Inventory
@@ -113,7 +113,13 @@ async def audit_openbao(
 
     Raises CommandError if OpenBao is sealed or unreachable.
     """
-    stores = await _read_stores(management)
+    errors = []
+    try:
+        stores = await _read_stores(management)
+    except ClusterError as error:
+        # Without stores, no namespace has a mount, so only the database roles are compared.
+        stores = {}
+        errors.append(f"the backups were not audited, because the secret stores could not be listed: {error}")
 
     def findings() -> list[AuditFinding]:
         return [
@@ -125,6 +131,7 @@ async def audit_openbao(
         result = ComparisonResult.of(await asyncio.to_thread(findings))
     except (VaultError, RequestException, OSError) as error:
         raise CommandError(f"OpenBao at {client.url} cannot be read: {' '.join(str(error).split())}") from None
+    result.errors += errors
     if inventory.failed_lists:
         # The role and the backup of an unread order would look orphaned.
         result.findings = [finding for finding in result.findings if finding.problem is not Problem.LEFT_OVER]
@@ -171,6 +178,8 @@ def _check_database_roles(
                 text=f"the role {role} is not in OpenBao, so no new credential can be issued",
                 remedy=f"c5c3-orders resync {order.ref.workflow_id}",
             )
+    if not inventory.has_all(VAULT_DYNAMIC_SECRET):
+        return
     prefixes = tuple(f"order.{plane.namespace}." for plane in planes)
     for role in sorted(roles - used):
         # The name of an order's short-lived role is that of its main role plus a suffix.
@@ -262,6 +271,8 @@ def _check_backups(
     lister: _Lister, planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores
 ) -> Iterator[AuditFinding]:
     """Reports each backup without a PushSecret, and each PushSecret of a Ready order without its backup."""
+    if not inventory.has_all(PUSH_SECRET):
+        return
     pushed = {
         entry["match"]["remoteRef"]["remoteKey"]: owned
         for owned in inventory.children

@@ -7,6 +7,7 @@ from enum import Enum
 
 from pydantic import Field
 
+from activities.clients.errors import ClusterError
 from worker.cli.cluster.clients import describe_error, is_forbidden
 from worker.cli.output.show import Advice
 from workflows.api.meta import Model
@@ -76,4 +77,6 @@ def report_error(area: str, error: Exception, subject: str = "") -> Check:
     text = f"{subject}: {describe_error(error)}" if subject else describe_error(error)
     if is_forbidden(error):
         return warn(area, f"not checked: {text}", AS_ADMINISTRATOR)
+    if isinstance(error, ClusterError) and error.status in (429, 500):
+        return fail(area, text, "check that kubectl can list the kind that the message names")
     return fail(area, text, "check the API server and its address")

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import difflib
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
@@ -23,7 +23,7 @@ from worker.cli.output.errors import CommandError
 from worker.cli.output.names import join_truncated, qualified_namespace
 from worker.cli.revoke.projects import Project, read_projects
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE
+from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, LEASE, NAMESPACE, Kind
 from workflows.api.lockout import NAMESPACE_LABEL, Lockout
 from workflows.api.prefixes import is_prefix, matching_entry_names
 from workflows.declaration.kind import DeclaredKinds
@@ -38,6 +38,7 @@ class RevokePlan:
     recorded  the lockout that is there already
     orders    the orders that have children there
     projects  the projects of those orders, if the request is to disable them
+    unlisted  the error of each kind of children that could not be listed, so that `orders` may be incomplete
     """
 
     request: Lockout
@@ -45,11 +46,12 @@ class RevokePlan:
     planes: tuple[ControlPlane, ...]
     orders: tuple[OrderRef, ...]
     projects: tuple[Project, ...]
+    unlisted: Mapping[Kind, ClusterError]
 
     @property
     def applies(self) -> bool:
-        """True if the tenant's namespace has or had access from these planes, not counting prefixes."""
-        return bool(self.recorded or self.orders) or any(
+        """True if the tenant's namespace has, had or may have access from these planes, not counting prefixes."""
+        return bool(self.recorded or self.orders or self.unlisted) or any(
             _allows_namespace(plane, self.request) for plane in self.planes
         )
 
@@ -129,11 +131,14 @@ async def plan_revocation(
         beside = tuple(other for other in planes if other.namespace == plane_namespace)
         searches = [find_orders(management, kind, request, with_traces=False) for kind in registry]
         by_kind = await asyncio.gather(*searches)
-        orders = tuple(order for of_kind in by_kind for order in of_kind)
+        orders = tuple(order for found in by_kind for order in found.orders)
+        unlisted = {kind: error for found in by_kind for kind, error in found.unlisted.items()}
+        if denied := next((error for error in unlisted.values() if error.status == 403), None):
+            raise denied
         projects: tuple[Project, ...] = ()
-        if request.disable_projects and not undo and orders:
+        if request.disable_projects and not undo and orders and KORC_PROJECT not in unlisted:
             projects = await read_projects(management, registry, plane_namespace, orders)
-        all_plans.append(RevokePlan(request, before, beside, orders, projects))
+        all_plans.append(RevokePlan(request, before, beside, orders, projects, unlisted))
     applying = [plan for plan in all_plans if plan.applies or plan.prefixes]
     if not applying:
         raise CommandError(_unknown_namespace_message(namespace, cluster, planes, lockouts))

@@ -24,7 +24,7 @@ from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.output.names import qualified_namespace
 from worker.cli.revoke.plan import RevokePlan, plan_revocation, same_name_on_other_clusters
 from worker.cli.revoke.projects import Project
-from workflows.api.kinds import LEASE, MARIADB_DATABASE
+from workflows.api.kinds import KORC_PROJECT, LEASE, MARIADB_DATABASE
 from workflows.api.lockout import WHOLE_ORDER, AccessEntry, Lockout, LockoutPhase
 from workflows.api.meta import Model
 from workflows.declaration.kind import DeclaredKinds
@@ -159,6 +159,12 @@ def _preview(registry: DeclaredKinds, plans: Sequence[RevokePlan], others: Seque
         for order in plan.orders:
             purposes = ", ".join(cutoff.purpose for cutoff in cutoffs_for(request, registry[order.kind].cutoffs))
             lines.append(f"- {order.kind} {order.name}: {purposes}")
+        lines += [
+            f"warning: this list may be incomplete, because {kind.kind} objects cannot be listed: {error}"
+            for kind, error in plan.unlisted.items()
+        ]
+        if request.disable_projects and KORC_PROJECT in plan.unlisted:
+            lines.append("warning: the projects are disabled later, and orders of other namespaces may use them too")
         lines += [f"warning: {project.side_effect}" for project in plan.projects if project.also_locks_out]
         if any(request.namespace in (plane.namespace, *plane.spec.services.namespaces) for plane in plan.planes):
             lines.append(

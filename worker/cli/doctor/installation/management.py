@@ -17,6 +17,7 @@ from worker.cli.cluster.reads import in_batches, parse_control_planes
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, catch_check_errors, fail, ok, warn
 from worker.cli.doctor.installation import definitions, own_temporal, reinstall
 from worker.cli.doctor.orders import edited, ready_orders, systems
+from worker.cli.doctor.orders.leftovers import describe_unlisted
 from worker.cli.output.suggestions import run_command
 from worker.runtime import installation
 from workflows.api.kinds import (
@@ -87,6 +88,11 @@ async def check_crds(
         for kind in unserved
         if kind not in systems.OPTIONAL
     ]
+    checks += [
+        _report_unlisted(area, kind, answer)
+        for kind, answer in zip(kinds, answers, strict=True)
+        if isinstance(answer, ClusterError)
+    ]
     if hidden := [kind.plural for kind, answer in zip(kinds, answers, strict=True) if answer is None]:
         checks.append(warn(area, f"you are not allowed to check the CRDs for {', '.join(hidden)}", AS_ADMINISTRATOR))
     count = f"{len(kinds) - len(unserved)} other" if unserved else len(kinds)
@@ -95,6 +101,14 @@ async def check_crds(
     checks += systems.checks(unserved, await _allowed_orders(cluster, orders))
     checks += ready_orders.catalog_entries(orders, regions=KORC_REGION not in unserved)
     return checks + ready_orders.connected_users(orders)
+
+
+def _report_unlisted(area: str, kind: Kind, error: ClusterError) -> Check:
+    remedy = (
+        "until this is fixed, the orders that need this kind are not reconciled. Check the operator that provides it,"
+        f" and any conversion webhook: kubectl get crd {kind.plural}.{kind.group} -o jsonpath='{{.spec.conversion}}'"
+    )
+    return fail(area, describe_unlisted(kind, error), remedy)
 
 
 async def _install_crds(cluster: Cluster, settings: CommandLineSettings | None, *, needs_planes: bool) -> str:
@@ -119,8 +133,11 @@ async def _allowed_orders(cluster: Cluster, orders: Sequence[Order]) -> list[Ord
     return systems.allowed_orders(orders, planes)
 
 
-async def _has_crd(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:
-    """Returns whether the cluster has the kind's CRD, or None if the user lacks the rights to find that out."""
+async def _has_crd(cluster: Cluster, kind: Kind, namespace: str) -> bool | ClusterError | None:
+    """Returns whether the cluster has the kind's CRD, or None if the user lacks the rights to find that out.
+
+    If the API server works but fails to list this kind, returns that error.
+    """
     try:
         try:
             await cluster.list(kind, namespace, name=_UNUSED_NAME, metadata_only=True)
@@ -132,9 +149,11 @@ async def _has_crd(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:
     except NotServed:
         return False
     except ClusterError as error:
-        if error.status != 403:
-            raise
-        return None
+        if error.status == 403:
+            return None
+        # This raises if the whole API server fails.
+        await cluster.user_name()
+        return error
     return True
 
 

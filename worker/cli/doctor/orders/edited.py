@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 
 from os_service_types import ServiceTypes
 
-from activities.clients.errors import NotServed
+from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
+from worker.cli.cluster.clients import is_forbidden
 from worker.cli.cluster.orders import Order
 from worker.cli.cluster.reads import in_batches
 from worker.cli.doctor.check import Check, fail, warn
@@ -87,10 +87,14 @@ async def _labelled_children(
     """Returns the objects that have the labels of an order of this kind, each with that order."""
     selector = {f"c5c3.io/{kind.name.lower()}-name": None}
     children = []
-    with suppress(NotServed):
+    try:
         async for page in management.pages(resource, None, labels=selector, metadata_only=metadata_only):
             for item in page["items"]:
                 if ref := kind.labelled_order(item["metadata"].get("labels") or {}):
                     # Drop managedFields to save memory, because it makes up most of the metadata.
                     children.append((ref, {**item, "metadata": {**item["metadata"], "managedFields": ()}}))
+    except ClusterError as error:
+        # The search for leftovers lists the same objects, and reports a kind that fails.
+        if is_forbidden(error):
+            raise
     return children
