@@ -4,6 +4,9 @@ A plane's dependency is probed only while an order's status names it. When it be
 signalled. If they keep waiting, as after a refused login, one of them is signalled every minute, and all of them once
 one has recovered. These trials cost Temporal actions, so they become rarer with the age of the problem. A probe that
 cannot be made counts as available, so that it never blocks a retry.
+
+A tenant can write the status of an order on a target cluster. So unassigned orders do not count, and an order's
+recovery signals only the orders on its own cluster.
 """
 
 from __future__ import annotations
@@ -12,6 +15,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Iterable, Mapping
+from itertools import compress
 from typing import NamedTuple
 
 from activities.clients.errors import OpenBaoError
@@ -62,7 +66,7 @@ class DependencyProbes:
             for dependency in awaited
             if dependency is AwaitedDependency.OPENBAO or isinstance(dependency, Server)
         ]
-        self._available: dict[tuple[AwaitedDependency | Server, Plane], _StillWaitingOrders] = {}
+        self._available: dict[tuple[AwaitedDependency | Server, Plane, str], _StillWaitingOrders] = {}
 
     async def run(self) -> None:
         while True:
@@ -71,19 +75,22 @@ class DependencyProbes:
 
     async def round(self) -> None:
         """Probes each awaited dependency once."""
-        waiting: dict[tuple[AwaitedDependency | Server, Plane], set[OrderRef]] = {}
+        waiting: dict[tuple[AwaitedDependency | Server, Plane], dict[str, set[OrderRef]]] = {}
         for dependency in self._probed:
-            for ref in self._index.orders_waiting_for(dependency):
+            for ref in filter(self._index.is_assigned, self._index.orders_waiting_for(dependency)):
                 if plane := self._index.plane(ref):
-                    waiting.setdefault((dependency, plane), set()).add(ref)
-        self._available = {key: available for key, available in self._available.items() if key in waiting}
-        await asyncio.gather(*(self._probe(*key, frozenset(orders)) for key, orders in waiting.items()))
+                    waiting.setdefault((dependency, plane), {}).setdefault(ref.cluster, set()).add(ref)
+        answers = await asyncio.gather(*(self._probe(*key) for key in waiting))
+        before = self._available
+        self._available = {}
+        for (dependency, plane), by_cluster in compress(waiting.items(), answers):
+            for cluster, orders in by_cluster.items():
+                key = dependency, plane, cluster
+                self._available[key] = self._signal(frozenset(orders), before.get(key))
 
-    async def _probe(self, dependency: AwaitedDependency | Server, plane: Plane, orders: frozenset[OrderRef]) -> None:
-        before = self._available.pop((dependency, plane), None)
+    async def _probe(self, dependency: AwaitedDependency | Server, plane: Plane) -> bool:
         try:
-            if not await self._is_available(dependency, self._index.planes[plane].plane):
-                return
+            return await self._is_available(dependency, self._index.planes[plane].plane)
         except Exception as error:
             # Treat the dependency as available, so that the order retries and its own step reports the cause.
             _log.debug(
@@ -92,17 +99,20 @@ class DependencyProbes:
                 "/".join(plane),
                 type(error).__name__,
             )
+            return True
+
+    def _signal(self, orders: frozenset[OrderRef], before: _StillWaitingOrders | None) -> _StillWaitingOrders:
+        """Signals all, one or none of the orders that wait for an available dependency, and returns their new state."""
         # The dependency has just come back, or one of the orders has recovered: all the others may now succeed too.
         if before is None or not before.orders <= orders:
-            self._available[dependency, plane] = _StillWaitingOrders(orders)
             self._enqueue(orders)
-            return
+            return _StillWaitingOrders(orders)
         # The orders keep waiting although the dependency is available, so signal them one at a time to try again.
         available = before._replace(orders=orders, age=before.age + PROBE_SECONDS)
         if available.age - available.trial_at >= poll_intervals.error_interval(available.trial_at):
             available = available._replace(trials=available.trials + 1, trial_at=available.age)
             self._enqueue([sorted(orders, key=lambda ref: ref.workflow_id)[available.trials % len(orders)]])
-        self._available[dependency, plane] = available
+        return available
 
     async def _is_available(self, dependency: AwaitedDependency | Server, plane: ControlPlane) -> bool:
         if not isinstance(dependency, Server):

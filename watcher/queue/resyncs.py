@@ -6,6 +6,9 @@ needs no record of them. An order whose moment passes while no watcher runs wait
 A resync makes K-ORC log in as the ControlPlane's admin, and repeated attempts with a wrong password lock that user
 out. So the orders of one ControlPlane ask Keystone one at a time, and none is resynced while the admin is rejected. An
 order that reports the rejection is resynced once there is a sign that the credential works again.
+
+A tenant can write the status of an order on a target cluster. So an unassigned order never takes a turn, and a
+rejection that is reported there stops the other orders' resyncs only if a child has reported one too.
 """
 
 from __future__ import annotations
@@ -72,8 +75,9 @@ class PeriodicResyncs:
                 await self._retry_rejected()
 
     def _orders_between(self, start: int, end: int) -> list[OrderRef]:
-        """Returns the orders whose moment is after `start` and not after `end`."""
-        return [ref for ref in self._index if (end - zlib.crc32(ref.workflow_id.encode())) % self._period < end - start]
+        """Returns the assigned orders whose moment is after `start` and not after `end`."""
+        due = [ref for ref in self._index if (end - zlib.crc32(ref.workflow_id.encode())) % self._period < end - start]
+        return [ref for ref in due if self._index.is_assigned(ref)]
 
     async def _resync_in_turn(self, plane: Plane) -> None:
         """Resyncs the due orders of one ControlPlane, and returns when none is left."""
@@ -112,7 +116,12 @@ class PeriodicResyncs:
         condition = find_condition(views.plane.status.conditions, ADMIN_CREDENTIAL_READY) if views else None
         if condition is not None and condition.reason == korc.AUTHENTICATION_FAILED:
             return True
-        return any(self._index.plane(ref) == plane for ref in self._index.orders_that_report(changes.ADMIN_REJECTED))
+        rejected_at = self._index.admin_rejected_at.get(plane)
+        is_confirmed = rejected_at is not None and time.monotonic() - rejected_at < self._period
+        return any(
+            self._index.plane(ref) == plane and self._index.is_assigned(ref) and (is_confirmed or not ref.cluster)
+            for ref in self._index.orders_that_report(changes.ADMIN_REJECTED)
+        )
 
     async def _resync(self, ref: OrderRef) -> None:
         """Signals the order. If it asks Keystone, waits until its probes have come and gone."""

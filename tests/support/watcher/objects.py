@@ -51,6 +51,17 @@ def child(name: str = "p-1-project-project", *, of: OrderRef | None = None, stat
     return found
 
 
+def rejected(found: Object, secret_name: str = "k-orc-clouds-yaml") -> Object:
+    """The K-ORC child after Keystone has rejected the credential in this Secret."""
+    message = "Expected HTTP response code [201 202] when accessing [POST https://k/v3/auth/tokens], but got 401"
+    condition = {"type": "Progressing", "status": "True", "reason": "TransientError", "message": message}
+    return {
+        **found,
+        "spec": {"cloudCredentialsRef": {"secretName": secret_name}},
+        "status": {"conditions": [condition]},
+    }
+
+
 def part(name: str, *, of: OrderRef | None = None, namespace: str = "openstack", **meta: Any) -> Object:
     """A labelled child of a KeystoneService. With `of=None` it names no order."""
     labels = {"c5c3.io/keystoneservice-name": of.name, "c5c3.io/keystoneservice-namespace": of.namespace} if of else {}

@@ -7,13 +7,22 @@ from typing import Any
 import pytest
 
 from tests.support.watcher.handlers import House
-from tests.support.watcher.objects import Object, order, plane, plane_with_database, ready, with_condition
+from tests.support.watcher.objects import (
+    Object,
+    child,
+    order,
+    plane,
+    plane_with_database,
+    ready,
+    rejected,
+)
 from workflows.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_PROJECT,
     KEYSTONE_ROLE_ASSIGNMENT,
     KEYSTONE_SERVICE,
     KEYSTONE_USER,
+    KORC_PROJECT,
     MARIADB_DATABASE,
 )
 from workflows.api.tenant_store import MISSING_STORES
@@ -128,15 +137,18 @@ def test_only_the_external_planes_of_served_namespaces_are_signalled() -> None:
     assert not house.index.is_ready(taken_over)
 
 
-def test_a_served_plane_is_signalled_once_when_an_order_meets_a_refused_login() -> None:
+def test_a_served_plane_is_signalled_once_when_a_child_meets_a_refused_login() -> None:
     house = House(with_planes(["openstack"]))
     house.handler(CONTROL_PLANE).on_list_page([external()])
-    projects = house.handler(KEYSTONE_PROJECT)
-    projects.on_list_page([order()])
-    for message, signalled in (("first", {"cp"}), ("second", set())):
-        refused = with_condition(order(), "ProjectReady", "False")
-        refused["status"]["conditions"][0] |= {"reason": "AuthenticationFailed", "message": message}
-        projects.on_event("MODIFIED", refused)
+    house.index.record_plane(("openstack", "cp"), external())
+    house.handler(KEYSTONE_PROJECT).on_list_page([order()])
+    for body, signalled in (
+        (rejected(child()), {"cp"}),
+        (rejected(child()), set()),
+        (child(status="True"), set()),
+        (rejected(child()), {"cp"}),
+    ):
+        house.handler(KORC_PROJECT).on_event("MODIFIED", body)
         assert {ref.name for ref in house.changed()} - {"reporting"} == signalled
 
 

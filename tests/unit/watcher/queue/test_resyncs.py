@@ -12,7 +12,7 @@ import pytest
 
 from tests.support import clock
 from tests.support.watcher.handlers import House
-from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, secret, with_condition
+from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, rejected, secret, with_condition
 from watcher.queue.overdue import signal_overdue
 from watcher.queue.resyncs import PeriodicResyncs
 from watcher.queue.signals import SignalNotAccepted
@@ -37,6 +37,7 @@ class Site(House):
         super().__init__(*([registry] if registry else []))
         self.signaller = Recorder()
         self.handler(kinds.CONTROL_PLANE).on_list_page([plane()])
+        self.index.record_plane(("openstack", "cp"), plane())
 
     def put(self, body, kind=kinds.KEYSTONE_PROJECT):
         self.handler(kind).on_event("MODIFIED", body)
@@ -112,6 +113,7 @@ async def test_next_order_of_a_control_plane_waits_for_the_result_of_an_inspecti
 async def test_rejected_admin_stops_the_resyncs_of_its_control_plane_until_its_secret_changes():
     site = Site()
     site.put(ready(order("database")), kinds.MARIADB_DATABASE)
+    site.put(plane("other"), kinds.CONTROL_PLANE)
     site.put(ready(order("elsewhere", plane="other")))
     site.report("first", findings.UNCHECKED, REJECTED)
     async with site.resyncing():
@@ -135,11 +137,11 @@ async def test_another_failed_inspection_does_not_stop_the_resyncs():
 async def test_control_plane_that_reports_a_rejected_admin_stops_the_resyncs_of_databases_too():
     site = Site()
     site.put(ready(order("database")), kinds.MARIADB_DATABASE)
-    rejected = plane()
-    rejected["status"] = {
+    failing = plane()
+    failing["status"] = {
         "conditions": [{"type": "AdminCredentialReady", "status": "False", "reason": "AuthenticationFailed"}]
     }
-    site.put(rejected, kinds.CONTROL_PLANE)
+    site.put(failing, kinds.CONTROL_PLANE)
     async with site.resyncing():
         assert not await site.within(2 * PERIOD)
         site.put(plane(), kinds.CONTROL_PLANE)
@@ -152,6 +154,7 @@ async def test_served_control_plane_is_probed_after_a_rejection_and_resumes_the_
     served = ref("cp", "openstack").model_copy(update={"kind": "ControlPlane"})
     site.index.put(served, ("openstack", "cp"), ready=True)
     site.report("first", findings.UNCHECKED, REJECTED)
+    site.put(rejected(child()), kinds.KORC_PROJECT)
     assert served in site.signalled
     async with site.resyncing():
         assert not await site.within(390)
