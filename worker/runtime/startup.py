@@ -77,14 +77,15 @@ async def has_crd(cluster: Cluster, kind: Kind, namespace: str | None, labels: d
     except ClusterError as error:
         if error.status in (401, 403):
             raise
-        await _raise_if_server_fails(cluster)
+        await raise_if_server_fails(cluster)
         _log.warning(
             "starting although %s cannot be listed, which affects the orders that need it: %s", kind.kind, error
         )
     return True
 
 
-async def _raise_if_server_fails(cluster: Cluster) -> None:
+async def raise_if_server_fails(cluster: Cluster) -> None:
+    """Tells a failure of one kind from that of the API server, by listing a built-in kind. A 403 is an answer too."""
     try:
         await cluster.list(LEASE, name=WATCHER_LEASE, metadata_only=True)
     except ClusterError as error:

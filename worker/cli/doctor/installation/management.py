@@ -20,6 +20,7 @@ from worker.cli.doctor.orders import edited, ready_orders, systems
 from worker.cli.doctor.orders.leftovers import describe_unlisted
 from worker.cli.output.suggestions import run_command
 from worker.runtime import installation
+from worker.runtime.startup import raise_if_server_fails
 from workflows.api.kinds import (
     CERTIFICATE,
     CONTROL_PLANE,
@@ -151,8 +152,7 @@ async def _has_crd(cluster: Cluster, kind: Kind, namespace: str) -> bool | Clust
     except ClusterError as error:
         if error.status == 403:
             return None
-        # This raises if the whole API server fails.
-        await cluster.user_name()
+        await raise_if_server_fails(cluster)
         return error
     return True
 

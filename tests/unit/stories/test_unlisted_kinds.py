@@ -1,0 +1,89 @@
+"""`revoke`, `audit` and `doctor` while the API server fails to list one kind of children."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from unittest import mock
+
+import pytest
+
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster
+from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.stories.audited import AuditedTenant
+from tests.support.stories.known import in_memory
+from worker.cli.audit.finding import Problem
+from worker.cli.audit.inventory import _RESOURCES
+from worker.cli.doctor.check import CheckState
+from worker.cli.doctor.installation import definitions
+from worker.cli.doctor.installation.management import check_crds
+from worker.cli.doctor.orders import leftovers
+from worker.cli.revoke.plan import plan_revocation
+from workflows.api import kinds
+from workflows.api.lockout import LockoutPhase
+from workflows.registry import REGISTRY
+
+story_test = in_memory(AuditedTenant)
+
+
+@contextmanager
+def unlistable(kind):
+    async def pages(self, listed, *arguments, **options):
+        if listed == kind:
+            raise ClusterError(f"reading {kind.kind}", 500, "InternalError", "conversion webhook failed")
+        async for page in Cluster.pages(self, listed, *arguments, **options):
+            yield page
+
+    with mock.patch.object(FakeApiServer, "pages", pages):
+        yield
+
+
+@pytest.mark.parametrize("kind", [kinds.BROKER_USER, kinds.BROKER_VHOST], ids=str)
+@story_test
+async def test_revoke_ends_all_other_access_and_is_finished_only_once_the_kind_is_back(story, kind):
+    with unlistable(kind):
+        await story.is_revoked()
+        await story.turns(15)
+        report = (await story.revocations.recorded()).report
+    assert report.phase is LockoutPhase.TAKING
+    pending = [access for access in report.accesses if not access.done]
+    assert f"its {kind.kind} objects" in {access.what for access in pending}
+    assert all(f"reading {kind.kind}: 500" in access.message for access in pending)
+    assert not story.keystone.rows[story.keystone.id_of("User", "one-user")].fields["enabled"]
+    await story.turns(3)
+    assert (await story.revocations.recorded()).phase is LockoutPhase.TAKEN
+
+
+@pytest.mark.parametrize("kind", [kinds.BROKER_VHOST, kinds.KORC_PROJECT], ids=str)
+@story_test
+async def test_plan_of_revoke_has_the_other_orders_and_names_the_kind(story, kind):
+    with unlistable(kind):
+        (plan,) = await plan_revocation(
+            story.world.clusters, REGISTRY, story.tenant, "", "", undo=False, disable_projects=True
+        )
+    assert (list(plan.unlisted), story.part("one", "user") in plan.orders) == ([kind], True)
+
+
+@story_test
+async def test_audit_reports_the_rest_and_nothing_false(story):
+    story.keystone.rows[story.keystone.id_of("Project", "billing")].fields["enabled"] = False
+    usual = await story.audit()
+    assert [finding.problem for finding in usual.findings] == [Problem.DISABLED]
+    for kind in (*_RESOURCES, kinds.BROKER_PERMISSION, kinds.SECRET_STORE):
+        with unlistable(kind):
+            report = await story.audit()
+        found = [finding for finding in report.findings if finding.problem is not Problem.NOT_CHECKED]
+        assert found == ([] if kind == kinds.KORC_PROJECT else list(usual.findings)), kind
+        assert set(report.notes) <= set(usual.notes), kind
+        assert (report.complete, any(kind.kind in error for error in report.errors)) == (False, True), kind
+
+
+@story_test
+async def test_doctor_names_the_kind_and_checks_the_others(story):
+    # The fake API server has no OpenAPI schemas.
+    with unlistable(kinds.BROKER_PERMISSION), mock.patch.object(definitions, "outdated_crd_warnings", return_value=[]):
+        checks = await check_crds("management", story.admin, REGISTRY.child_kinds, "c5c3-system")
+        (incomplete,) = await leftovers.check_orphaned_children(story.world.clusters, REGISTRY)
+    (failure,) = (check for check in checks if check.state is CheckState.FAIL)
+    assert "kubectl get crd permissions.rabbitmq.com" in failure.remedy
+    assert "Permission objects (permissions.rabbitmq.com) cannot be listed" in incomplete.text
