@@ -1,6 +1,6 @@
 # The subset of CobaltCore's ControlPlane that c5c3-orders reads. The chart installs it if planes.serve is set. Clusters
 # that run the CobaltCore operator use its CRD instead. Unknown fields are preserved, so a full ControlPlane is accepted
-# and stored unchanged.
+# and stored unchanged. Where a key could grant access, controlplanes-policy.yaml rejects an unknown one.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -470,6 +470,7 @@ spec:
                         items:
                           description: One group.
                           type: object
+                          x-kubernetes-preserve-unknown-fields: true
                           required: [name]
                           properties:
                             name:
@@ -496,6 +497,7 @@ spec:
                         items:
                           description: One project.
                           type: object
+                          x-kubernetes-preserve-unknown-fields: true
                           required: [name, domainName, id]
                           properties:
                             name:
@@ -533,7 +535,6 @@ spec:
                           -1 means unlimited. Each service needs a URL in quotaEndpoints. CobaltCore's CRD does not have
                           this field.
                         type: object
-                        # A misspelled service is kept, so that `doctor` can report it.
                         x-kubernetes-preserve-unknown-fields: true
                         properties:
                           compute:

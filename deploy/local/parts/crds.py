@@ -96,6 +96,8 @@ class Crds(Part):
         if len(there["items"] or ()) < len(crds):
             say(f"installing {len(crds)} CRDs")
             await kube.apply(stack, "management", crds)
+        policies = load(*(file for folder in OURS for file in folder.glob("*-policy.yaml")))
+        await kube.apply(stack, "management", policies)
         # A client that runs discovery only once, like kopf, misses a kind that appears later.
         await kube.served(stack, "management", [crd["metadata"]["name"] for crd in crds])
 

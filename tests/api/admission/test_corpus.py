@@ -94,7 +94,6 @@ def test_plane_keeps_the_fields_that_its_crd_does_not_describe(api: Api, namespa
             "adminCredential": {"bootstrapResources": [{"kind": "Role", "name": "member"}], "extra": unknown},
             "extra": unknown,
         },
-        "namespaceAssignments": [{"namespace": "team-a", "extra": unknown}],
         "extra": unknown,
     }
     plane = {"apiVersion": "c5c3.io/v1alpha1", "kind": "ControlPlane", "metadata": {"name": "full"}, "spec": spec}

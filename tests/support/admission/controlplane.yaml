@@ -101,7 +101,7 @@ create:
   - {case: an allowed project without a domain, set: {spec.namespaceAssignments: [{namespace: a, allowedProjects: [{name: books, id: 0123456789abcdef0123456789abcdef}]}]}, refused: Required value, field: "spec.namespaceAssignments[0].allowedProjects[0].domainName"}
   - {case: an allowed project whose id is a name, set: {spec.namespaceAssignments: [{namespace: a, allowedProjects: [{name: books, domainName: corp, id: books}]}]}, refused: should match, field: "spec.namespaceAssignments[0].allowedProjects[0].id"}
   - {case: quotas of all services, set: {spec.namespaceAssignments: [{namespace: a, quotas: {compute: {cores: 0, ram: -1}, volume: {"gigabytes_ssd.fast a=b": 2147483647}, network: {router: 1}}}]}, admitted: true}
-  - {case: quotas of a misspelled service, set: {spec.namespaceAssignments: [{namespace: a, quotas: {volumes: {gigabytes: 1}}}]}, admitted: true, reads: {spec.namespaceAssignments.0.quotas.volumes.gigabytes: 1}}
+  - {case: quotas of a misspelled service, set: {spec.namespaceAssignments: [{namespace: a, quotas: {volumes: {gigabytes: 1}}}]}, refused: has the unknown keys, field: ""}
   - {case: a compute quota below -1, set: {spec.namespaceAssignments: [{namespace: a, quotas: {compute: {a: -2}}}]}, refused: greater than or equal to -1, field: "spec.namespaceAssignments[0].quotas.compute.a"}
   - {case: a compute quota above 32 bits, set: {spec.namespaceAssignments: [{namespace: a, quotas: {compute: {a: 2147483648}}}]}, refused: less than or equal to 2147483647, field: "spec.namespaceAssignments[0].quotas.compute.a"}
   - {case: a compute quota with a unit, set: {spec.namespaceAssignments: [{namespace: a, quotas: {compute: {a: 100Gi}}}]}, refused: must be of type integer, field: "spec.namespaceAssignments[0].quotas.compute.a"}
@@ -118,7 +118,7 @@ create:
   - {case: 64 network quotas, set: {spec.namespaceAssignments: [{namespace: a, quotas: {network: !keys [64, 1]}}]}, admitted: true}
   - {case: 65 network quotas, set: {spec.namespaceAssignments: [{namespace: a, quotas: {network: !keys [65, 1]}}]}, refused: must have at most 64 items, field: "spec.namespaceAssignments[0].quotas.network"}
   - {case: quota URLs of all services, set: {spec.quotaEndpoints: {compute: "https://nova:8774/v2.1", volume: "https://[fd00::1]/volume/v3/0123", network: "http://neutron:9696"}}, admitted: true}
-  - {case: a quota URL of a misspelled service, set: {spec.quotaEndpoints: {nova: "https://nova"}}, admitted: true, reads: {spec.quotaEndpoints.nova: "https://nova"}}
+  - {case: a quota URL of a misspelled service, set: {spec.quotaEndpoints: {nova: "https://nova"}}, refused: has the unknown keys, field: ""}
   - {case: a compute URL that is a placeholder, set: {spec.quotaEndpoints: {compute: URL}}, refused: should match, field: spec.quotaEndpoints.compute}
   - {case: a compute URL that is too long, set: {spec.quotaEndpoints: {compute: !times [2048, a, "https://"]}}, refused: Too long, field: spec.quotaEndpoints.compute}
   - {case: a volume URL with a user, set: {spec.quotaEndpoints: {volume: "https://admin@cinder/v3"}}, refused: should match, field: spec.quotaEndpoints.volume}

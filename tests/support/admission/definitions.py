@@ -20,5 +20,5 @@ def definitions() -> list[Object]:
 
 def policies() -> list[Object]:
     """The admission policies and their bindings, beside the definitions whose kinds they guard."""
-    found = load(*sorted(DEPLOY.glob("crds/*.yaml")))
+    found = load(*sorted(DEPLOY.glob("crds/**/*.yaml")))
     return [one for one in found if one["kind"].startswith("ValidatingAdmissionPolicy")]

@@ -81,7 +81,7 @@ def test_way_back_deletes_our_policies_and_only_the_claims_of_every_plane(tmp_pa
     printed = subprocess.run(argv, cwd=tmp_path, env=environment, capture_output=True, text=True, check=True).stdout
 
     applied = [
-        one for file in (DEPLOY / "crds").glob("*.yaml") for one in yaml.load_all(file.read_text(), yaml.CSafeLoader)
+        one for file in (DEPLOY / "crds").rglob("*.yaml") for one in yaml.load_all(file.read_text(), yaml.CSafeLoader)
     ]
     policies = sorted({one["metadata"]["name"] for one in applied if one["kind"].startswith("ValidatingAdmission")})
     assert printed.splitlines() == [

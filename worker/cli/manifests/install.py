@@ -58,15 +58,15 @@ def _load(*files: str) -> list[Object]:
 
 
 def _control_plane_crd(kubeconfig: Path | None, context: str | None) -> list[Object]:
-    """Returns our CRD of ControlPlane, unless the cluster has another. Ours is only a part of CobaltCore's."""
-    (ours,) = _load("crds/upstream/controlplanes.yaml")
+    """Returns our CRD of ControlPlane and its policy, unless the cluster has CobaltCore's larger CRD."""
+    ours, *policy = _load("crds/upstream/controlplanes.yaml", "crds/upstream/controlplanes-policy.yaml")
     try:
         live = printing.read(_DEFINITION, None, ours["metadata"]["name"], kubeconfig, context)
     except printing.Unreachable as error:
         print_stderr(f"warning: the cluster was not checked ({error}). Do not apply this where CobaltCore is installed")
-        return [ours]
+        return [ours, *policy]
     if live is None or _description(live) == _description(ours):
-        return [ours]
+        return [ours, *policy]
     print_stderr(f"omitting the {CONTROL_PLANE.kind} CRD, because the cluster already has the one from CobaltCore")
     return []
 
