@@ -13,7 +13,7 @@ from activities.step.context import StepContext
 from activities.step.events import record_event
 from activities.step.functions import implements
 from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import parse_plane_without_entries
 from workflows.api.kinds import (
     CONTROL_PLANE,
     CREDENTIAL_ROTATION,
@@ -106,7 +106,7 @@ async def _admin_credential(ctx: StepContext) -> _RotatableCredential | Verdict:
         if error.transient:
             raise
         return false_verdict(reasons.PLANE_LIST_ERROR, str(error))
-    plane = targets.only_plane(namespace, [ControlPlane.model_validate(raw) for raw in listed])
+    plane = targets.only_plane(namespace, [parse_plane_without_entries(raw) for raw in listed])
     if isinstance(plane, Verdict):
         return plane
     registry = ctx.kinds.registry
@@ -148,7 +148,7 @@ async def _read_account_credential(ctx: StepContext, name: str) -> _RotatableCre
     order = ObservedOrder(
         uid=service["metadata"]["uid"], plane_key=plane_key, spec=service["spec"], status=service.get("status") or {}
     )
-    inputs = StepInput(ref=ref, order=order, plane=ControlPlane.model_validate(raw) if raw else None)
+    inputs = StepInput(ref=ref, order=order, plane=parse_plane_without_entries(raw) if raw else None)
     if gate := services.check_assignment(ref, plane_key, inputs.plane):
         return false_verdict(gate.reason, gate.message)
 

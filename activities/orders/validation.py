@@ -55,6 +55,20 @@ class OrderValidator:
             order = self._observed(ref, validate(children=await self._children(ref, order)))
         return order
 
+    async def plane_for(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> ControlPlane | None:
+        """Returns the plane, marked `for_new_order` if that rejects the order and the order has no children.
+
+        A finalizer or a status proves nothing, because a tenant can write them. Nor does a claim, which a retained
+        schema keeps after its order is gone.
+        """
+        if plane is None:
+            return None
+        check_assignment = partial(self._kinds[ref.kind].check_assignment, ref, order.plane_key)
+        strict = plane.as_for_new_order()
+        if check_assignment(strict) == check_assignment(plane) or await self._children(ref, order):
+            return plane
+        return strict
+
     def _observed(self, ref: OrderRef, validated: ValidatedOrder) -> ObservedOrder:
         kind = self._kinds[ref.kind]
         body = {**validated.body, "kind": kind.name}

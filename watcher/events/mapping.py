@@ -9,7 +9,7 @@ from activities.clients.kube.cluster import Object
 from watcher import changes
 from watcher.index.dependencies import Dependency, Place
 from watcher.index.orders import OrderIndex
-from workflows.api.controlplane import ControlPlane, without_namespace_lists
+from workflows.api.controlplane import parse_plane_without_entries
 from workflows.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_SERVICE,
@@ -263,7 +263,7 @@ def filter_by_kinds(names: Collection[str], lookup: Lookup) -> Lookup:
 
 def references_of(body: Object, registry: Registry) -> frozenset[Dependency]:
     """Returns the objects that a ControlPlane names and its orders depend on: its store, Secrets and servers."""
-    plane = ControlPlane.model_validate({**body, "spec": without_namespace_lists(body.get("spec") or {})})
+    plane = parse_plane_without_entries(body)
     named: set[Dependency] = set()
     if store := STORE_KINDS.get(plane.store_ref["kind"]):
         named.add((store, "", plane.namespace if store == SECRET_STORE else "", plane.store_ref["name"]))

@@ -12,7 +12,7 @@ from typing import Any
 
 from activities.clients.kube.cluster import Object
 from watcher import changes
-from workflows.api.controlplane import ControlPlane, with_namespace_lists
+from workflows.api.controlplane import ControlPlane, parse_plane, with_namespace_lists
 from workflows.api.plane_spec import NamespaceAssignment
 from workflows.api.prefixes import matching_entry_names
 from workflows.api.tenant_store import MISSING_STORES
@@ -22,19 +22,16 @@ from workflows.reconcile.order import OrderRef
 
 
 class PlaneViews:
-    """Computes, for one version of a plane, a digest of the part that each order reads: the order's *view*.
-
-    Raises ValueError if the plane is malformed.
-    """
+    """Computes, for one version of a plane, a digest of the part that each order reads: the order's *view*."""
 
     def __init__(self, body: Object, registry: Registry) -> None:
-        whole = ControlPlane.model_validate(body).lean()
+        whole = parse_plane(body).lean()
         self.plane = plane = with_namespace_lists(whole, (), ())
         self._registry = registry
         self._allowed = frozenset(whole.spec.korc.service_registrations.allowed_namespaces)
-        self._entries: dict[str, list[Object]] = {}
-        for entry in (body.get("spec") or {}).get("namespaceAssignments") or ():
-            self._entries.setdefault(entry["namespace"], []).append(entry)
+        self._entries: dict[str, list[NamespaceAssignment]] = {}
+        for entry in whole.spec.namespace_assignments:
+            self._entries.setdefault(entry.namespace, []).append(entry)
         self._life = (plane.metadata.uid, plane.metadata.deletion_timestamp is None, plane.paused)
         login = changes.probed_login(body).partition(f" {MISSING_STORES}")[0]
         self._shared = {
@@ -42,6 +39,7 @@ class PlaneViews:
             for kind in registry
             for remote in (False, True)
         }
+        self._without_entries = (self._life, self._shared, plane.spec, plane.invalid)
         self._views: dict[tuple[str, str, str], bytes] = {}
 
     def view(self, ref: OrderRef) -> bytes:
@@ -54,12 +52,12 @@ class PlaneViews:
     def allows(self, ref: OrderRef) -> bool:
         """True if the plane allows the order's namespace, so that the order is not frozen."""
         entries, allowed = self._namespace_entries(ref.namespace)
-        plane = with_namespace_lists(self.plane, map(NamespaceAssignment.model_validate, entries), allowed)
+        plane = with_namespace_lists(self.plane, entries, allowed)
         return self._registry[ref.kind].check_assignment(ref, plane.key, plane) is None
 
     def changed(self, before: PlaneViews, orders: Iterable[OrderRef]) -> frozenset[OrderRef]:
         """Returns those of the `orders` whose view of this version of the plane differs from their view of `before`."""
-        if (self._life, self._shared, self.plane.spec) == (before._life, before._shared, before.plane.spec):
+        if self._without_entries == before._without_entries:
             # At most the namespace lists have changed. Filter the orders by their entries in those lists first, which
             # is cheaper than building each order's view.
             orders = (
@@ -69,19 +67,22 @@ class PlaneViews:
             )
         return frozenset(ref for ref in orders if self.view(ref) != before.view(ref))
 
-    def _namespace_entries(self, namespace: str) -> tuple[list[Object], frozenset[str]]:
+    def _namespace_entries(self, namespace: str) -> tuple[list[NamespaceAssignment], frozenset[str]]:
         names = matching_entry_names(namespace, self.plane.namespace)
         return [entry for name in names for entry in self._entries.get(name, ())], self._allowed & {namespace}
 
     def _order_facts(self, ref: OrderRef) -> object:
         kind = self._registry[ref.kind]
         entries, allowed = self._namespace_entries(ref.namespace)
-        plane = with_namespace_lists(self.plane, map(NamespaceAssignment.model_validate, entries), allowed)
+        plane = with_namespace_lists(self.plane, entries, allowed)
         # A frozen order reports only why its namespace is not allowed, so other edits of the
         # ControlPlane do not affect it.
         if refusal := kind.check_assignment(ref, plane.key, plane):
             return refusal.message
-        shared = self._shared[ref.kind, ref.cluster != self.plane.keystone_cluster]
+        shared: object = self._shared[ref.kind, ref.cluster != self.plane.keystone_cluster]
+        # Only the worker knows whether the order is new, so an unknown key counts for every order.
+        if refusal := kind.check_assignment(ref, plane.key, plane.as_for_new_order()):
+            shared = [shared, refusal.message]
         entry = plane.assignment(ref.namespace, ref.cluster)
         # If the order would be allowed even without a namespace assignment, edits of that assignment do not affect it.
         needs_entry = kind.check_assignment(ref, plane.key, with_namespace_lists(plane, (), allowed)) is not None
@@ -109,8 +110,9 @@ def _shared_spec_digest(plane: ControlPlane, kind: OrderKind, login: str, *, rem
     """
     if kind.plane is None:
         return None
-    # The URLs for quotas count only for the orders that have quotas.
-    spec: dict[str, Any] = plane.spec.model_dump(exclude={"quota_endpoints"})
+    # The URLs for quotas count only for the orders that have quotas, and unknown keys for those that they can freeze.
+    excluded: dict[str, Any] = {"quota_endpoints": True, "korc": {"service_registrations": {"unknown_keys"}}}
+    spec: dict[str, Any] = plane.spec.model_dump(exclude=excluded)
     # Drop the other services, because they only affect which namespaces are allowed, which is compared separately.
     spec["services"] = {"keystone": spec["services"]["keystone"]}
     ignored = kind.plane.ignored_fields

@@ -7,8 +7,11 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
+from pydantic import Field
+
+from workflows.api import plane_mistakes
 from workflows.api.meta import Condition, Meta, Model, find_condition, is_condition_true
-from workflows.api.plane_spec import ControlPlaneSpec, Database, NamespaceAssignment, SecretKeyRef
+from workflows.api.plane_spec import ControlPlaneSpec, Database, NamespaceAssignment, SecretKeyRef, is_empty
 from workflows.api.prefixes import matching_entry_names
 from workflows.api.replay import replayed
 from workflows.api.tenant_store import TENANT_STORE
@@ -20,6 +23,9 @@ DB_CREDENTIALS_READY = "DBCredentialsReady"
 
 NOT_REPORTED = "NotReported"
 """The reason of `Ready` in the default status of our definition. No controller has written that condition."""
+
+REFERENCE_FINALIZER = "c5c3.io/orc-teardown"
+"""The finalizer of a plane that CobaltCore manages."""
 
 DEFAULT_DOMAIN = "Default"
 """The domain of a plane that names none."""
@@ -50,13 +56,19 @@ class ControlPlaneStatus(Model):
 class ControlPlane(Model):
     """A parsed ControlPlane object. Its properties apply defaults to absent and to empty values alike.
 
-    keystone_id  on a served plane, the id of the role `admin` in the Keystone that was probed. It is not in the object
+    Read a stored object with `parse_plane`, which tolerates mistakes. These fields are not in the object:
+
+    keystone_id    on a served plane, the id of the role `admin` in the Keystone that was probed
+    invalid        describes the first invalid value outside the lists of namespaces
+    for_new_order  the order has no children yet, so an entry with an unknown key does not allow it
     """
 
     metadata: Meta
     spec: ControlPlaneSpec = ControlPlaneSpec()
     status: ControlPlaneStatus = ControlPlaneStatus()
     keystone_id: str = ""
+    invalid: str = Field("", exclude_if=is_empty)
+    for_new_order: bool = Field(False, exclude_if=is_empty)
 
     @property
     @replayed
@@ -249,6 +261,21 @@ class ControlPlane(Model):
         """Returns the first entry with exactly this namespace or prefix on this cluster. Later ones grant nothing."""
         return next((entry for entry in self.spec.namespace_assignments if entry.place == (name, cluster)), None)
 
+    def mistaken_entry(self, namespace: str, cluster: str) -> NamespaceAssignment | None:
+        """Returns the entry with a mistake that applies to this namespace on this cluster, or was meant to."""
+        entries = self.spec.namespace_assignments
+        for name in matching_entry_names(namespace, self.namespace):
+            if entry := self.entry_named(name, cluster):
+                return entry if entry.mistake else None
+            if meant := next(
+                (each for each in entries if each.namespace == name and cluster in each.meant_clusters), None
+            ):
+                return meant
+        return None
+
+    def as_for_new_order(self) -> ControlPlane:
+        return self.model_copy(update={"for_new_order": True})
+
     def duplicate_assignments(self) -> list[tuple[str, str]]:
         """Returns namespace and cluster of each assignment that is listed more than once."""
         counts = Counter(entry.place for entry in self.spec.namespace_assignments)
@@ -259,8 +286,11 @@ class ControlPlane(Model):
 
     def registers(self, namespace: str) -> bool:
         """True if a KeystoneService may be in this namespace: the plane's own, a service's, or an allowed one."""
-        allowed = self.spec.korc.service_registrations.allowed_namespaces
-        return namespace == self.namespace or namespace in self.spec.services.namespaces or namespace in allowed
+        return self.is_own_namespace(namespace) or namespace in self.spec.korc.service_registrations.allowed_namespaces
+
+    def is_own_namespace(self, namespace: str) -> bool:
+        """True for the plane's namespace, and for those of its services."""
+        return namespace == self.namespace or namespace in self.spec.services.namespaces
 
 
 PAUSED = "c5c3.io/paused"
@@ -288,31 +318,65 @@ def with_namespace_lists(
     return plane.model_copy(update={"spec": spec})
 
 
+def parse_plane(raw: Mapping[str, Any]) -> ControlPlane:
+    """Parses a stored plane. Its mistakes are recorded and not raised, as `workflows.api.plane_mistakes` describes."""
+    return _parse_with_entries(raw, stored_entries(raw))
+
+
 def parse_plane_for_namespace(raw: Mapping[str, Any], namespace: str, cluster: str) -> ControlPlane:
     """Parses the plane for one namespace on one cluster, without the entries about other namespaces.
 
     Parsing all entries would cost more than the rest of an admission.
     """
-    spec = raw.get("spec") or {}
     names = matching_entry_names(namespace, raw["metadata"].get("namespace", ""))
-    entries = [entry for entry in spec.get("namespaceAssignments") or () if entry["namespace"] in names]
-    plane = ControlPlane.model_validate(
-        {**raw, "spec": {**without_namespace_lists(spec), "namespaceAssignments": entries}}
-    )
-    entry = plane.assignment(namespace, cluster)
-    allowed = {namespace}.intersection(allowed_namespaces(spec))
-    return with_namespace_lists(plane.lean(), [entry] if entry else [], allowed)
+    plane = _parse_with_entries(raw, [entry for entry in stored_entries(raw) if entry["namespace"] in names])
+    relevant = (plane.assignment(namespace, cluster), plane.mistaken_entry(namespace, cluster))
+    entries = {entry.place: entry for entry in relevant if entry}
+    allowed = {namespace}.intersection(plane.spec.korc.service_registrations.allowed_namespaces)
+    return with_namespace_lists(plane.lean(), entries.values(), allowed)
 
 
-def allowed_namespaces(spec: Mapping[str, Any]) -> list[str]:
+def parse_plane_without_entries(raw: Mapping[str, Any]) -> ControlPlane:
+    """Parses a stored plane without its `namespaceAssignments`."""
+    return _parse_with_entries(raw, [])
+
+
+def _parse_with_entries(raw: Mapping[str, Any], entries: Iterable[Mapping[str, Any]]) -> ControlPlane:
+    spec = raw.get("spec") or {}
+    plane, invalid = plane_mistakes.parse_valid_values(ControlPlane, {**raw, "spec": without_namespace_lists(spec)})
+    # CobaltCore's CRD drops the keys that it does not define, so a key that we do not know is from a newer CobaltCore.
+    accepts_any_key = REFERENCE_FINALIZER in plane.metadata.finalizers
+    registrations = plane_mistakes.parse_registrations(_stored_registrations(spec), accepts_any_key=accepts_any_key)
+    lists = {
+        "korc": plane.spec.korc.model_copy(update={"service_registrations": registrations}),
+        "namespace_assignments": tuple(
+            plane_mistakes.parse_entry(entry, accepts_any_key=accepts_any_key) for entry in entries
+        ),
+    }
+    return plane.model_copy(update={"spec": plane.spec.model_copy(update=lists), "invalid": invalid})
+
+
+def stored_entries(raw: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Returns a plane's unparsed `namespaceAssignments`. An item without a namespace applies to no order."""
+    listed = (raw.get("spec") or {}).get("namespaceAssignments")
+    if not isinstance(listed, list):
+        return []
+    return [entry for entry in listed if isinstance(entry, dict) and isinstance(entry.get("namespace"), str)]
+
+
+def _stored_registrations(spec: Mapping[str, Any]) -> Any:
+    korc = spec.get("korc")
+    return korc.get("serviceRegistrations") if isinstance(korc, dict) else None
+
+
+def allowed_namespaces(spec: Mapping[str, Any]) -> tuple[str, ...]:
     """Returns `korc.serviceRegistrations.allowedNamespaces` of a plane's unparsed spec."""
-    registrations = (spec.get("korc") or {}).get("serviceRegistrations") or {}
-    return registrations.get("allowedNamespaces") or []
+    return plane_mistakes.parse_registrations(_stored_registrations(spec)).allowed_namespaces
 
 
 def without_namespace_lists(spec: Mapping[str, Any]) -> dict[str, Any]:
     """Returns a plane's unparsed spec without its two lists of namespaces, which grow with the tenants."""
     rest = {field: value for field, value in spec.items() if field != "namespaceAssignments"}
-    if korc := spec.get("korc"):
+    if isinstance(korc := spec.get("korc"), dict):
         rest["korc"] = {field: value for field, value in korc.items() if field != "serviceRegistrations"}
     return rest

@@ -10,6 +10,8 @@ from typing import Any, Self
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
+from workflows.api.replay import replayed
+
 
 class Model(BaseModel):
     """The base of all models: frozen, with camelCase names in JSON, and without input values in its errors."""
@@ -17,6 +19,15 @@ class Model(BaseModel):
     model_config = ConfigDict(
         frozen=True, extra="ignore", alias_generator=to_camel, populate_by_name=True, hide_input_in_errors=True
     )
+
+    @classmethod
+    @replayed
+    def model_validate(cls, obj: Any, *, by_name: bool | None = False, **options: Any) -> Self:
+        """Parses a manifest by its API names alone, so that `allowed_roles` is not read as `allowedRoles`.
+
+        Constructors and Temporal's payload converter do not call this method, so they accept Python's names too.
+        """
+        return super().model_validate(obj, by_name=by_name, **options)
 
 
 class Status(Model):

@@ -9,6 +9,14 @@ from pydantic import ConfigDict, Field, model_validator
 from workflows.api.meta import Model
 from workflows.api.replay import replayed
 
+_MOST_KEYS_SHOWN = 5
+
+
+@replayed
+def is_empty(value: object) -> bool:
+    """True for the default of the value's type. It is then not serialized, because every step's input has the spec."""
+    return value == type(value)()
+
 
 class ClusterRef(Model):
     """Names a cluster: a registered target cluster, or in `clusterRef` a MariaDB or a RabbitmqCluster."""
@@ -150,10 +158,21 @@ class AdminCredential(Model):
     domain_name: str = ""
 
 
+def describe_unknown_keys(keys: tuple[str, ...]) -> str:
+    """Names the first few keys, as in `the unknown key 'clusterRef'`. Empty if there are none."""
+    if not keys:
+        return ""
+    return f"the unknown key{'s' if len(keys) > 1 else ''} {', '.join(map(repr, keys[:_MOST_KEYS_SHOWN]))}"
+
+
 class ServiceRegistrations(Model):
-    """Lists the namespaces, besides the plane's own, in which KeystoneServices are served."""
+    """Lists the namespaces, besides the plane's own, in which KeystoneServices are served.
+
+    `unknown_keys` is not in the object. `workflows.api.plane_mistakes` sets it.
+    """
 
     allowed_namespaces: tuple[str, ...] = ()
+    unknown_keys: tuple[str, ...] = Field((), exclude_if=is_empty)
 
 
 class Korc(Model):
@@ -228,14 +247,8 @@ class QuotaEndpoints(Model):
     network: str = ""
 
 
-@replayed
-def _is_empty(value: object) -> bool:
-    """True for the default of the value's type. It is then not serialized, because every step's input has the spec."""
-    return value == type(value)()
-
-
-class NamespaceAssignment(Model):
-    """Allows orders on one cluster, from one namespace or from all that match a prefix such as `pr-*`."""
+class AssignmentFields(Model):
+    """The keys that an entry of `namespaceAssignments` may have. They include all that CobaltCore defines."""
 
     namespace: str
     target_cluster_ref: ClusterRef = ClusterRef()
@@ -243,9 +256,29 @@ class NamespaceAssignment(Model):
     allowed_groups: tuple[Group, ...] = ()
     allowed_projects: tuple[AllowedProject, ...] = ()
     allow_catalog_entries: bool = False
-    retain_projects: bool = Field(False, exclude_if=_is_empty)
-    quotas: Quotas = Field(Quotas(), exclude_if=_is_empty)
-    project_quotas: dict[str, Quotas] = Field(default_factory=dict, exclude_if=_is_empty)
+    retain_projects: bool = Field(False, exclude_if=is_empty)
+    quotas: Quotas = Field(Quotas(), exclude_if=is_empty)
+    project_quotas: dict[str, Quotas] = Field(default_factory=dict, exclude_if=is_empty)
+
+
+class NamespaceAssignment(AssignmentFields):
+    """Allows orders on one cluster, from one namespace or from all that match a prefix such as `pr-*`.
+
+    These fields are not in the object. `workflows.api.plane_mistakes` sets them:
+
+    unknown_keys    the path of each unknown key
+    invalid         describes the first invalid value
+    meant_clusters  the texts in those values that could name a cluster, as in `clusterRef: {name: edge}`
+    """
+
+    unknown_keys: tuple[str, ...] = Field((), exclude_if=is_empty)
+    invalid: str = Field("", exclude_if=is_empty)
+    meant_clusters: tuple[str, ...] = Field((), exclude_if=is_empty)
+
+    @property
+    def mistake(self) -> str:
+        """Describes what is wrong with the entry, such as `the unknown key 'clusterRef'`. Empty if nothing is."""
+        return f"an invalid value ({self.invalid})" if self.invalid else describe_unknown_keys(self.unknown_keys)
 
     @property
     @replayed
@@ -268,4 +301,4 @@ class ControlPlaneSpec(Model):
     services: Services = Services()
     korc: Korc = Korc()
     namespace_assignments: tuple[NamespaceAssignment, ...] = ()
-    quota_endpoints: QuotaEndpoints = Field(QuotaEndpoints(), exclude_if=_is_empty)
+    quota_endpoints: QuotaEndpoints = Field(QuotaEndpoints(), exclude_if=is_empty)

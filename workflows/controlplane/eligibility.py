@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import REFERENCE_FINALIZER, ControlPlane, parse_plane_without_entries
 from workflows.api.replay import replayed
 from workflows.controlplane import reasons
 from workflows.declaration.references import Spec
@@ -19,7 +19,6 @@ from workflows.reconcile.naming import REFERENCE_LEASE
 from workflows.reconcile.observed import Body
 from workflows.reconcile.verdict import Verdict, not_ready
 
-REFERENCE_FINALIZER = "c5c3.io/orc-teardown"
 _RENEWED_WITHIN = timedelta(minutes=1)
 """How long CobaltCore counts as running after renewing its Lease.
 
@@ -85,7 +84,7 @@ def check_duplicate_database(plane: ControlPlane, neighbours: Sequence[Body]) ->
     OpenBao has only one database connection for each namespace.
     """
     first = _name_with_precedence(
-        [other for other in neighbours if ControlPlane.model_validate(other).issues_credentials]
+        [other for other in neighbours if parse_plane_without_entries(other).issues_credentials]
     )
     if first in ("", plane.metadata.name):
         return None

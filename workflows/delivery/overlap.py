@@ -327,4 +327,4 @@ class OverlappingRotation:
         return self._with(previous_generation=generation, previous_id=self.id_of(generation), previous_delete_at=end)
 
     def _with(self, **fields: object) -> Self:
-        return replace(self, status=CredentialStatus.model_validate(dict(self.status) | fields))
+        return replace(self, status=CredentialStatus.model_validate(dict(self.status) | fields, by_name=True))

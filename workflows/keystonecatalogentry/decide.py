@@ -88,9 +88,10 @@ def reported_claim(ref: OrderRef, order: ObservedOrder, _plane: ControlPlane | N
 
 def check_catalog_allowed(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.GateFailure | None:
     """Refuses a namespace without `allowCatalogEntries`, which is needed because all users see the catalog."""
+    refusal = gates.check_namespace_assigned(order, plane_key, plane)
     entry = plane.assignment(order.namespace, order.cluster) if plane else None
-    if entry is None or entry.allow_catalog_entries:
-        return gates.check_namespace_assigned(order, plane_key, plane)
+    if refusal or entry is None or entry.allow_catalog_entries:
+        return refusal
     return gates.GateFailure(
         reason=reasons.NOT_ALLOWED,
         message=(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.orders.keystoneservice import Account
+from workflows.api.plane_spec import describe_unknown_keys
 from workflows.keystoneservice import reasons
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile import gates
@@ -18,7 +19,10 @@ def check_registration_allowed(order: OrderRef, plane_key: str, plane: ControlPl
     if plane is None:
         return gates.plane_not_found(plane_key)
     if plane.registers(order.namespace):
-        return None
+        mistake = describe_unknown_keys(plane.spec.korc.service_registrations.unknown_keys)
+        if mistake and plane.for_new_order and not plane.is_own_namespace(order.namespace):
+            return gates.assignment_invalid(plane, "The field spec.korc.serviceRegistrations", mistake)
+        return gates.check_plane_valid(plane)
     return gates.GateFailure(
         reason=reasons.NAMESPACE_NOT_ALLOWED,
         message=(

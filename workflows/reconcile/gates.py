@@ -14,7 +14,9 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
 
 ACCESS_REVOKED = "AccessRevoked"
+ASSIGNMENT_INVALID = "AssignmentInvalid"
 CLUSTER_NAME_TOO_LONG = "ClusterNameTooLong"
+CONTROL_PLANE_INVALID = "ControlPlaneInvalid"
 CONTROL_PLANE_NOT_FOUND = "ControlPlaneNotFound"
 NAMESPACE_NOT_ASSIGNED = "NamespaceNotAssigned"
 SPEC_INVALID = "SpecInvalid"
@@ -78,21 +80,51 @@ def plane_not_found(plane_key: str) -> GateFailure:
     )
 
 
+def assignment_invalid(plane: ControlPlane, subject: str, mistake: str) -> GateFailure:
+    """Returns the refusal for an order whose namespace is allowed by a part of the plane that has a mistake."""
+    return GateFailure(
+        reason=ASSIGNMENT_INVALID,
+        message=f"{subject} of ControlPlane {plane.key} has {mistake}, so the order is frozen (not reconciled). Ask the"
+        " platform team to correct the ControlPlane.",
+        requeue_after=FROZEN_SECONDS,
+    )
+
+
+def check_plane_valid(plane: ControlPlane) -> GateFailure | None:
+    """Refuses the orders of a plane that has an invalid value outside its lists of namespaces."""
+    if not plane.invalid:
+        return None
+    return GateFailure(
+        reason=CONTROL_PLANE_INVALID,
+        message=f"ControlPlane {plane.key} has an invalid value ({plane.invalid}), so its orders are frozen (not"
+        " reconciled) until the platform team corrects it.",
+        requeue_after=FROZEN_SECONDS,
+    )
+
+
 def check_namespace_assigned(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> GateFailure | None:
-    """Refuses the order unless the plane exists and assigns its namespace.
+    """Refuses the order unless the plane exists, is valid, and assigns its namespace.
 
     On a target cluster a missing plane is reported like a missing assignment, so that tenants cannot discover planes.
     """
     if plane is None and not order.cluster:
         return plane_not_found(plane_key)
-    if plane is not None and plane.assigns(order.namespace, order.cluster):
-        return None
-    return GateFailure(
-        reason=NAMESPACE_NOT_ASSIGNED,
-        message=f"ControlPlane {plane_key} has no entry in spec.namespaceAssignments for namespace {order.namespace!r}"
-        f" on {order.location}, so the order is frozen (not reconciled). Ask the platform team to add the entry.",
-        requeue_after=FROZEN_SECONDS,
-    )
+    mistaken = plane.mistaken_entry(order.namespace, order.cluster) if plane else None
+    if plane is None or not plane.assigns(order.namespace, order.cluster):
+        advice = "Ask the platform team to add the entry."
+        if mistaken:
+            advice = f"Ask the platform team to correct the entry {mistaken.namespace!r}, which has {mistaken.mistake}."
+        return GateFailure(
+            reason=NAMESPACE_NOT_ASSIGNED,
+            message=f"ControlPlane {plane_key} has no entry in spec.namespaceAssignments for namespace"
+            f" {order.namespace!r} on {order.location}, so the order is frozen (not reconciled). {advice}",
+            requeue_after=FROZEN_SECONDS,
+        )
+    if mistaken and (mistaken.invalid or plane.for_new_order):
+        return assignment_invalid(
+            plane, f"The entry {mistaken.namespace!r} in spec.namespaceAssignments", mistaken.mistake
+        )
+    return check_plane_valid(plane)
 
 
 def check_admin_credential(plane: ControlPlane) -> GateFailure | None:

@@ -7,11 +7,9 @@ from collections.abc import Awaitable, Iterable
 from itertools import islice
 from typing import NamedTuple, TypeVar
 
-from pydantic import ValidationError
-
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import ControlPlane, parse_plane
 from workflows.api.kinds import CONTROL_PLANE
 
 T = TypeVar("T")
@@ -19,7 +17,7 @@ _AT_ONCE = 6
 
 
 class InvalidPlane(NamedTuple):
-    """A ControlPlane that cannot be parsed. The API server can accept one, because the CRD keeps unknown fields."""
+    """A ControlPlane with an invalid value outside its lists of namespaces. An older CRD may have accepted it."""
 
     namespace: str
     name: str
@@ -48,19 +46,12 @@ async def in_batches(requests: Iterable[Awaitable[T]]) -> list[T]:
 
 
 async def list_control_planes(clusters: Clusters) -> list[ControlPlane]:
-    """Returns the valid ControlPlanes."""
-    return parse_control_planes((await clusters.management.list(CONTROL_PLANE))["items"])[0]
+    """Returns all ControlPlanes. An invalid one has its valid values."""
+    return [parse_plane(raw) for raw in (await clusters.management.list(CONTROL_PLANE))["items"]]
 
 
 def parse_control_planes(items: Iterable[Object]) -> tuple[list[ControlPlane], list[InvalidPlane]]:
     """Separates the valid ControlPlanes from the invalid ones, so that one of those does not hide the others."""
-    planes = []
-    invalid = []
-    for raw in items:
-        try:
-            planes.append(ControlPlane.model_validate(raw))
-        except ValidationError as error:
-            first = error.errors()[0]
-            problem = f"{'.'.join(map(str, first['loc']))}: {first['msg']}"
-            invalid.append(InvalidPlane(raw["metadata"]["namespace"], raw["metadata"]["name"], problem))
-    return planes, invalid
+    parsed = [parse_plane(raw) for raw in items]
+    invalid = [InvalidPlane(plane.namespace, plane.metadata.name, plane.invalid) for plane in parsed if plane.invalid]
+    return [plane for plane in parsed if not plane.invalid], invalid

@@ -44,7 +44,7 @@ def credential_of(status: Object) -> CredentialDates | None:
         # This KeystoneService uses an application credential, so report its dates instead of the password's.
         fields = fields["applicationCredential"]
     values = {key: next(filter(None, map(fields.get, names)), None) for key, names in _CREDENTIAL_FIELDS.items()}
-    return CredentialDates.model_validate(values) if any(values.values()) else None
+    return CredentialDates.model_validate(values, by_name=True) if any(values.values()) else None
 
 
 def has_ever_requested_rotation(order: Order) -> bool:

@@ -29,7 +29,7 @@ from worker.cli.explain.remedies import remedy
 from worker.cli.explain.runs import ExplainedRun
 from worker.cli.output import suggestions
 from worker.cli.output.show import Advice
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import ControlPlane, parse_plane_without_entries
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Condition, Model
 from workflows.children.declared import ChildLocation
@@ -243,7 +243,7 @@ async def _read_plane(
 ) -> ControlPlane | None:
     with missing_sections.reading(_PLANE_PART):
         if raw := await management.get(CONTROL_PLANE, namespace, name):
-            return ControlPlane.model_validate(raw)
+            return parse_plane_without_entries(raw)
     return None
 
 

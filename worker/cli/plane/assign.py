@@ -30,7 +30,7 @@ from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.output.names import join_truncated, qualified_namespace
 from worker.cli.plane import live, projects, quota_endpoints, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, Change, EditEffect
-from workflows.api.controlplane import MOST_NAMESPACES, ControlPlane
+from workflows.api.controlplane import MOST_NAMESPACES, ControlPlane, parse_plane
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, NAMESPACE
 from workflows.api.meta import Model
 from workflows.api.prefixes import is_prefix
@@ -120,7 +120,7 @@ async def assign(
     retain_projects: bool | None,
     any_role: bool,
 ) -> tuple[EditResult, list[str]]:
-    before = ControlPlane.model_validate(await _read(target))
+    before = parse_plane(await _read(target))
     if not any_role:
         await roles.check(target.management, before, entries)
     project_names = list(dict.fromkeys(project for entry in entries for project in entry.projects))
@@ -144,9 +144,10 @@ async def assign(
         *await _missing_places(target, edit_result),
         *_shared_projects(AssignmentEditor.from_plane(plane), complete),
     ]
-    after = ControlPlane.model_validate(plane)
+    after = parse_plane(plane)
     notes += quota_endpoints.plaintext_warnings(after, services)
     notes += [f"warning: {text}. To fix it, {remedy}" for text, remedy in quota_urls.mistakes(after, services)]
+    notes += _mistake_warnings(after, complete)
     notes += _projects_without_quotas(after, complete)
     notes += await _unknown_projects(target, after, complete)
     for change in edit_result.changes:
@@ -187,7 +188,8 @@ async def unassign(
     edit_result, plane = await _apply_edit(target, edit)
     # Skip entries for target clusters, because KeystoneServices exist only on the management cluster.
     namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.has_parts)]
-    remaining = _remaining_services(ControlPlane.model_validate(plane), [*namespaces, *withdraw_services])
+    after = parse_plane(plane)
+    remaining = [*_remaining_services(after, [*namespaces, *withdraw_services]), *_mistake_warnings(after, entries)]
     remaining += [f"warning: {text}" for text in AssignmentEditor.from_plane(plane).left_under_prefix(entries)]
     remaining += [f"warning: there was no {name} to remove" for name in absent]
     remaining += unrecorded
@@ -199,7 +201,7 @@ async def _record_retention(target: _EditTarget, entries: Sequence[Assignment]) 
 
     The worker does the same, but not for a paused or revoked order.
     """
-    plane = ControlPlane.model_validate(await _read(target))
+    plane = parse_plane(await _read(target))
     removed = [plane.entry_named(each.namespace, each.cluster) for each in entries if not each.has_parts]
     places = {entry.place for entry in removed if entry and entry.retain_projects}
     if target.dry_run or not places:
@@ -285,6 +287,17 @@ async def _patch(target: _EditTarget, plane: Object, spec: Object) -> Object:
         f"nothing was changed, because the installed ControlPlane CRD limits {field} to at most {limit} entries."
         f" {remedy}"
     )
+
+
+def _mistake_warnings(plane: ControlPlane, entries: Sequence[Assignment]) -> list[str]:
+    """Warns about each stored mistake in an entry for one of these namespaces, whose cluster may be misspelled."""
+    names = {entry.namespace for entry in entries}
+    return [
+        f"warning: the entry for {qualified_namespace(*entry.place)} has {entry.mistake}, so it allows no new order."
+        f" Correct it with `kubectl -n {plane.namespace} edit controlplane {plane.metadata.name}`"
+        for entry in plane.spec.namespace_assignments
+        if entry.namespace in names and entry.mistake
+    ]
 
 
 def _shared_projects(editor: AssignmentEditor, entries: Sequence[Assignment]) -> list[str]:

@@ -14,6 +14,7 @@ from worker.cli.cluster import quota_keys
 from worker.cli.output.errors import CommandError
 from worker.cli.output.names import qualified_namespace
 from worker.cli.plane.quotas import MOST_KEYS, advice_to_omit_limit
+from workflows.api.plane_mistakes import parse_entry
 from workflows.api.plane_spec import AllowedProject, NamespaceAssignment, QuotaValues
 from workflows.keystone.assigned_quotas import allowed_project_named, quotas_of_project
 from workflows.reconcile.naming import keystone_name_key
@@ -140,7 +141,7 @@ def follow_projects(before: Entry, entry: Entry, assignment: Assignment, admin_d
 
 def differences(before: Entry, after: Entry, admin_domain: str) -> list[Difference]:
     """Returns the limits that an edit changes or removes: the entry's own, and any others of single projects."""
-    old, new = map(NamespaceAssignment.model_validate, (before, after))
+    old, new = map(parse_entry, (before, after))
     shared = _compare(old.quotas.by_service, new.quotas.by_service)
     found = [difference for difference in shared if difference.old is not None]
     for name, project_id in _projects_of((old, new), admin_domain):

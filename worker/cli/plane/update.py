@@ -18,7 +18,7 @@ from worker.cli.commands import checked_settings, run_connected
 from worker.cli.keystone import ca_bundle, config, login, stored_credential
 from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.plane import credential, live
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import ControlPlane, parse_plane_without_entries
 from workflows.api.kinds import CONTROL_PLANE, SECRET
 from workflows.api.secret import decode_value
 from workflows.api.tenant_store import PLANE_NAME
@@ -62,7 +62,7 @@ def run(
     async def work() -> list[str]:
         management = (await clients.clusters()).management
         raw = await live.read(management, namespace, name)
-        plane = ControlPlane.model_validate(raw)
+        plane = parse_plane_without_entries(raw)
         await _check_updatable(management, plane)
         update = _PlaneUpdate()
         if auth_url is not None:

@@ -52,7 +52,7 @@ class RabbitMQVhostSpec(OrderSpec):
 @replayed
 def users_from_status(status: Mapping[str, Any]) -> CredentialStatus:
     """Reads the live and the previous broker user from an order's status."""
-    return CredentialStatus.model_validate({field: status.get(name) for name, field in _FIELDS.items()})
+    return CredentialStatus.model_validate({field: status.get(name) for name, field in _FIELDS.items()}, by_name=True)
 
 
 def users_to_status_fields(users: CredentialStatus) -> dict[str, Any]:

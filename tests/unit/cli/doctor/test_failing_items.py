@@ -15,7 +15,6 @@ from worker.cli.doctor.check import CheckState
 from worker.cli.doctor.installation.temporal import check_order_workflows
 from worker.cli.doctor.orders import leftovers
 from worker.cli.doctor.plane import planes, served_planes
-from worker.cli.output.errors import CommandError
 from worker.cli.revoke.plan import plan_revocation
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.registry import REGISTRY
@@ -39,22 +38,21 @@ async def add_plane(story, **spec):
 @story_test
 async def test_invalid_control_plane_is_named_with_its_field_and_the_others_are_checked(story):
     before = await planes.checks(story.world.clusters, [])
-    await add_plane(story, namespace_assignments="team-a")
+    await add_plane(story, secretStoreRef="openbao")
     invalid, *others = await planes.checks(story.world.clusters, [])
     assert (invalid.state, others) == (CheckState.FAIL, before)
-    assert "other/broken is invalid: namespace_assignments" in invalid.text.replace("spec.", "")
+    assert "other/broken is invalid: secretStoreRef" in invalid.text.replace("spec.", "")
     assert await served_planes.checks(story.admin, None, datetime.now(UTC)) == []
     (orphans,) = await leftovers.check_orphaned_children(story.world.clusters, REGISTRY)
     assert orphans.state is CheckState.OK
 
 
 @story_test
-async def test_revoke_stops_at_an_invalid_control_plane_only_if_it_is_selected(story):
-    await add_plane(story, namespace_assignments="team-a")
+async def test_revoke_does_not_stop_at_an_invalid_control_plane(story):
+    await add_plane(story, secretStoreRef="openbao")
     arguments = (story.world.clusters, REGISTRY, story.tenant, "")
-    with pytest.raises(CommandError, match="other/broken is invalid"):
-        await plan_revocation(*arguments, "", undo=False, disable_projects=False)
-    assert await plan_revocation(*arguments, "cp", undo=False, disable_projects=False)
+    (plan,) = await plan_revocation(*arguments, "", undo=False, disable_projects=False)
+    assert plan.orders
 
 
 @story_test

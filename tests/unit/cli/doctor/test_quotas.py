@@ -7,8 +7,8 @@ import pytest
 from tests.support.stories.known import in_memory
 from tests.support.stories.projects import Projects
 from worker.cli.doctor.check import CheckState
-from worker.cli.doctor.plane import quotas, spelling
-from workflows.api.controlplane import ControlPlane
+from worker.cli.doctor.plane import mistakes, quotas, spelling
+from workflows.api.controlplane import ControlPlane, parse_plane
 
 EXTERNAL = {"keystone": {"mode": "External"}}
 URLS = {"compute": "https://nova/v2.1", "volume": "https://cinder/v3"}
@@ -17,7 +17,7 @@ URLS = {"compute": "https://nova/v2.1", "volume": "https://cinder/v3"}
 def examined(entries, urls, services=EXTERNAL):
     spec = {"services": services, "namespaceAssignments": entries, "quotaEndpoints": urls}
     raw = {"metadata": {"namespace": "cloud", "name": "cp"}, "spec": spec}
-    return [*spelling.checks(raw), *quotas.checks(raw)]
+    return [*spelling.checks(raw), *quotas.checks(raw), *mistakes.checks(parse_plane(raw))]
 
 
 def many(limits):
@@ -42,7 +42,7 @@ def test_quotas_with_their_urls_are_not_reported():
 )
 def test_unknown_service_is_reported_once_for_all_entries(name, value, advice):
     (check,) = examined(many({name: value}), {})
-    assert f"quotas.{name} of team-0, team-1, team-2, team-3, team-4 and 1995 more is unknown" in check.text
+    assert f"team-0, team-1, team-2, team-3, team-4 and 1995 more has the unknown key quotas.{name}," in check.text
     assert advice in check.remedy
 
 
@@ -75,7 +75,8 @@ def test_misspelled_key_and_unknown_service_of_a_single_project_are_reported():
     entry = {"namespace": "books", "projectQuotas": {"prod": {"compute": {"CORES": 1, "ram": 1}, "cinder": {}}}}
     key, service = examined([entry], URLS)
     assert "projectQuotas.prod.compute.CORES of books looks misspelled" in key.text
-    assert (key.remedy, service.remedy) == ("did you mean compute.cores?", "did you mean volume?")
+    assert key.remedy == "did you mean compute.cores?"
+    assert service.remedy.endswith("did you mean volume?")
 
 
 def test_missing_url_of_a_single_projects_quota_is_reported():

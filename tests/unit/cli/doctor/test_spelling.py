@@ -16,7 +16,7 @@ from worker.cli.doctor.plane import spelling
 @pytest.mark.parametrize(
     ("right", "wrong", "parent"),
     [
-        ("allowedRoles", "allowRoles", "spec.namespaceAssignments[]"),
+        ("adminCredential", "admin_credential", "spec.korc"),
         ("namespaceAssignments", "namespaceAssignment", "spec"),
         ("caBundleSecretRef", "caBundleRef", "spec.services.keystone.external"),
         ("passwordSecretRef", "passwordSecret", "spec.korc.adminCredential"),

@@ -233,7 +233,9 @@ async def test_unassign_removes_only_the_named_key(site):
     result = await site.run("unassign", "books --quota compute.ram --quota network.router --quota volume.a -o json")
     assert json.loads(result.stdout)["changes"][0]["removedQuotas"] == ["compute.ram", "network.router"]
     assert [line for line in result.stderr.splitlines() if "warning" in line] == [
-        "warning: there was no quota volume.a to remove"
+        "warning: the entry for books has the unknown key 'quotas.misspelled', so it allows no new order. Correct it"
+        " with `kubectl -n cloud edit controlplane cp`",
+        "warning: there was no quota volume.a to remove",
     ]
     assert site.books == {"namespace": "books", "quotas": {"compute": {"cores": 1}, "misspelled": 4}}
 

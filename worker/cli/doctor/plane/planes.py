@@ -21,7 +21,16 @@ from worker.cli.cluster.orders import Order
 from worker.cli.cluster.reads import parse_control_planes
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, catch_check_errors, fail, ok, skip, warn
 from worker.cli.doctor.orders import systems
-from worker.cli.doctor.plane import allowed_roles, broker_nodes, broker_users, brokers, quotas, spelling, stores
+from worker.cli.doctor.plane import (
+    allowed_roles,
+    broker_nodes,
+    broker_users,
+    brokers,
+    mistakes,
+    quotas,
+    spelling,
+    stores,
+)
 from worker.cli.doctor.plane.stores import AREA, not_ready
 from worker.cli.keystone import ca_bundle, login, stored_credential
 from worker.cli.output.errors import CommandError
@@ -76,6 +85,7 @@ async def _check_spec(plane: ControlPlane, raw: Object) -> list[Check]:
         *_check_duplicate_assignments(plane),
         *allowed_roles.checks(plane),
         *_unversioned_address(plane),
+        *mistakes.checks(plane),
         *spelling.checks(raw),
         *quotas.checks(raw),
     ]

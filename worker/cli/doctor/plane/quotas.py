@@ -1,4 +1,4 @@
-"""Reports quotas that cannot take effect: an unknown service, a misspelled key, a bad URL, or a wrong project.
+"""Reports quotas that cannot take effect: a misspelled key, a bad URL, or a wrong project.
 
 Each problem is reported once, however many entries have it.
 """
@@ -6,29 +6,21 @@ Each problem is reported once, however many entries have it.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli.arguments import QUOTA_SERVICES, similar_quota_service
+from worker.cli.arguments import QUOTA_SERVICES
 from worker.cli.cluster import quota_keys, quota_urls
 from worker.cli.cluster.created_projects import CreatedProject, list_created_projects, unused_overrides
 from worker.cli.doctor.check import Check, fail, warn
+from worker.cli.doctor.plane.mistakes import suggest_service
 from worker.cli.doctor.plane.stores import AREA
 from worker.cli.output.names import join_truncated, qualified_namespace
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import ControlPlane, parse_plane
 from workflows.api.plane_spec import NamespaceAssignment
 from workflows.keystone import projects
 from workflows.keystone.assigned_quotas import quotas_of_project
-
-_SERVICES = ", ".join(QUOTA_SERVICES)
-_UNKNOWN = "is unknown, and has no effect"
-
-
-class _Problem(NamedTuple):
-    field: str
-    effect: str
-    remedy: str
 
 
 class _Project(NamedTuple):
@@ -42,44 +34,41 @@ class _Project(NamedTuple):
 
 
 def checks(raw: Object) -> list[Check]:
-    plane = ControlPlane.model_validate(raw)
-    return [*_unknown_fields(plane, raw.get("spec") or {}), *_missing_urls(plane), *_suspicious_urls(plane)]
-
-
-def _unknown_fields(plane: ControlPlane, spec: Object) -> list[Check]:
-    places: dict[_Problem, list[str]] = defaultdict(list)
-    for written, entry in zip(spec.get("namespaceAssignments") or (), plane.spec.namespace_assignments, strict=True):
-        fields = {f"projectQuotas.{name}": maps for name, maps in (written.get("projectQuotas") or {}).items()}
-        for field, maps in {"quotas": written.get("quotas"), **fields}.items():
-            for problem in _problems_of(field, maps or {}):
-                places[problem].append(qualified_namespace(*entry.place))
-    warnings = [
-        warn(AREA, f"{plane.key}: the field {field} of {join_truncated(where)} {effect}", remedy)
-        for (field, effect, remedy), where in places.items()
+    plane = parse_plane(raw)
+    return [
+        *_misspelled_limits(plane),
+        *_unknown_endpoints(plane, raw.get("spec") or {}),
+        *_missing_urls(plane),
+        *_suspicious_urls(plane),
     ]
-    for name in spec.get("quotaEndpoints") or ():
-        if name not in QUOTA_SERVICES:
-            warnings.append(
-                warn(AREA, f"{plane.key}: the field spec.quotaEndpoints.{name} {_UNKNOWN}", _suggest_service(name))
-            )
-    return warnings
 
 
-def _problems_of(field: str, maps: Object) -> Iterator[_Problem]:
-    for name, value in maps.items():
-        if name not in QUOTA_SERVICES:
-            nest = f"put each limit under its service ({_SERVICES}), as in {field}: {{compute: {{cores: 100}}}}"
-            yield _Problem(f"{field}.{name}", _UNKNOWN, _suggest_service(name) if isinstance(value, dict) else nest)
-            continue
-        for key in value:
-            if meant := quota_keys.correction(name, key):
-                effect = "looks misspelled, which would keep its projects from becoming Ready"
-                yield _Problem(f"{field}.{name}.{key}", effect, f"did you mean {meant}?")
+def _misspelled_limits(plane: ControlPlane) -> list[Check]:
+    places: dict[tuple[str, str], list[str]] = defaultdict(list)
+    for entry in plane.spec.namespace_assignments:
+        fields = {f"projectQuotas.{name}": quotas for name, quotas in entry.project_quotas.items()}
+        for field, quotas in {"quotas": entry.quotas, **fields}.items():
+            for service, limits in quotas.by_service.items():
+                for key in limits:
+                    if meant := quota_keys.correction(service, key):
+                        places[f"{field}.{service}.{key}", meant].append(qualified_namespace(*entry.place))
+    effect = "looks misspelled, which would keep its projects from becoming Ready"
+    return [
+        warn(AREA, f"{plane.key}: the field {path} of {join_truncated(where)} {effect}", f"did you mean {meant}?")
+        for (path, meant), where in places.items()
+    ]
 
 
-def _suggest_service(name: str) -> str:
-    similar = similar_quota_service(name)
-    return f"did you mean {similar}?" if similar else f"use one of the supported services: {_SERVICES}"
+def _unknown_endpoints(plane: ControlPlane, spec: Object) -> list[Check]:
+    return [
+        warn(
+            AREA,
+            f"{plane.key}: the field spec.quotaEndpoints.{name} is unknown, and has no effect",
+            suggest_service(name),
+        )
+        for name in spec.get("quotaEndpoints") or ()
+        if name not in QUOTA_SERVICES
+    ]
 
 
 def _effective_entries(plane: ControlPlane) -> list[NamespaceAssignment]:

@@ -2,6 +2,7 @@
 
 Its CRD keeps unknown fields, because CobaltCore's planes have many more. So the API server accepts a misspelt field,
 which then has no effect. A field counts as misspelt if its name is close to that of a known field which is not set.
+`mistakes` reports every unknown key in the lists of namespaces.
 """
 
 from __future__ import annotations
@@ -14,19 +15,18 @@ from pydantic import BaseModel
 from activities.clients.kube.cluster import Object
 from worker.cli.doctor.check import Check, warn
 from worker.cli.doctor.plane.stores import AREA
-from workflows.api.controlplane import ControlPlane
-from workflows.api.plane_spec import QuotaEndpoints, Quotas
-from workflows.controlplane import eligibility
+from workflows.api.controlplane import REFERENCE_FINALIZER, parse_plane_without_entries
+from workflows.api.plane_spec import QuotaEndpoints, ServiceRegistrations
 
 _SIMILARITY = 0.75
 """How close two names must be, from 0 to 1. `passwordSecret` and `caBundleRef` pass, and unrelated fields do not."""
 
 
 def checks(raw: Object) -> list[Check]:
-    """Warns about each misspelt field of a plane that c5c3-orders would serve. CobaltCore validates its own planes."""
-    if not eligibility.is_manageable(raw):
+    """Warns about each misspelt field of a plane. CobaltCore validates its own planes."""
+    plane = parse_plane_without_entries(raw)
+    if REFERENCE_FINALIZER in plane.metadata.finalizers:
         return []
-    plane = ControlPlane.model_validate(raw)
     return [
         warn(AREA, f"{plane.key}: the field {path} is unknown, and has no effect", f"did you mean {meant}?")
         for path, meant in dict(_misspelled_fields(raw["spec"], plane.spec, "spec")).items()
@@ -38,13 +38,10 @@ def _misspelled_fields(raw_value: object, parsed: object, path: str) -> Iterator
 
     parsed  the model that `raw_value` was parsed into, which knows the valid names
     """
-    if isinstance(raw_value, list) and isinstance(parsed, tuple):
-        for item, parsed_item in zip(raw_value, parsed, strict=False):
-            yield from _misspelled_fields(item, parsed_item, f"{path}[]")
     if not isinstance(raw_value, dict) or not isinstance(parsed, BaseModel):
         return
-    if isinstance(parsed, Quotas | QuotaEndpoints):
-        # The check of quotas reports every unknown service, and not only a similar one.
+    if isinstance(parsed, QuotaEndpoints | ServiceRegistrations):
+        # Other checks report every unknown key of these, and not only a similar one.
         return
     attributes = {field.alias or name: name for name, field in type(parsed).model_fields.items()}
     unset = [name for name in attributes if name not in raw_value]
