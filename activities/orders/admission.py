@@ -123,7 +123,8 @@ class AdmissionReader:
                 )
                 lockouts, namespace_uid = reads
                 order = order.model_copy(update={"namespace_uid": namespace_uid})
-                admission = admission.model_copy(update={"order": order})
+                plane = await self._validator.plane_for(ref, order, admission.plane)
+                admission = admission.model_copy(update={"order": order, "plane": plane})
         except ClusterError as error:
             if will_be_retried(error):
                 raise

@@ -47,6 +47,22 @@
             compare `spec.controlPlaneRef` with the name and namespace that the platform team gave you. Without
             `controlPlaneRef.namespace`, the ControlPlane is looked up in the order's own namespace. The field is
             immutable, so delete the order and create it again to correct it.
+        AssignmentInvalid:
+          meaning: >-
+            The part of the ControlPlane that allows this namespace has an unknown key or an invalid value. The order is
+            frozen: nothing is created, rotated or repaired.
+          who: platform
+          help: >-
+            Correct or remove the key that the message names. `c5c3-orders doctor` lists all such keys, and suggests
+            their correct spelling.
+          frozen: true
+        ControlPlaneInvalid: &control-plane-invalid
+          meaning: >-
+            The ControlPlane has an invalid value, which an older CRD accepted. Its orders are frozen: nothing is
+            created, rotated or repaired.
+          who: platform
+          help: Correct or remove the field of the ControlPlane that the message names.
+          frozen: true
 
 - kinds:
     - KeystoneProject
@@ -1033,6 +1049,7 @@
           meaning: The KeystoneService has no `spec.account`, so there is no password to rotate.
           who: tenant
           help: Delete the CredentialRotation, or add `spec.account` to the KeystoneService.
+        ControlPlaneInvalid: *control-plane-invalid
         ControlPlaneNotFound:
           meaning: The KeystoneService's ControlPlane does not exist.
           who: tenant
@@ -1064,6 +1081,9 @@
 
 - kinds: [ControlPlane]
   tables:
+    - conditions: [AdminCredentialReady, DBCredentialsReady]
+      reasons:
+        ControlPlaneInvalid: *control-plane-invalid
     - conditions: [Ready]
       reasons:
         NotReported:

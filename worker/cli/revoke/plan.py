@@ -18,11 +18,10 @@ from activities.lockout.owners import find_orders
 from activities.orders.cluster_names import ClusterNames
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster.clients import describe_error
-from worker.cli.cluster.reads import parse_control_planes
 from worker.cli.output.errors import CommandError
 from worker.cli.output.names import join_truncated, qualified_namespace
 from worker.cli.revoke.projects import Project, read_projects
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import ControlPlane, parse_plane
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, LEASE, NAMESPACE, Kind
 from workflows.api.lockout import NAMESPACE_LABEL, Lockout
 from workflows.api.prefixes import is_prefix, matching_entry_names
@@ -82,14 +81,8 @@ async def plan_revocation(
     management = clusters.management
     named_namespace = plane.partition("/")[0] if "/" in plane else None
     listed = await management.list(CONTROL_PLANE, named_namespace)
-    planes, invalid = parse_control_planes(listed["items"])
-    for unreadable in invalid:
-        # Do not skip a selected ControlPlane, because the command would report success while its access remains.
-        if plane in ("", unreadable.key, unreadable.name):
-            raise CommandError(
-                f"nothing was changed: {unreadable.sentence}. Either {unreadable.remedy}, or select another"
-                " ControlPlane with --plane"
-            )
+    # Include the invalid ControlPlanes, because their tenants have access too.
+    planes = [parse_plane(raw) for raw in listed["items"]]
     leases = await management.list(LEASE, named_namespace, labels={NAMESPACE_LABEL: namespace})
     # Tenants can forge a Lease, so trust only those in a ControlPlane's namespace or in the namespace that the user
     # named.

@@ -57,7 +57,7 @@ SERVED = "project service database far role user"
         ("spec.infrastructure.database.tls", {"mode": "verify-ca"}, "database far"),
         ("status.conditions.0.status", "False", "project service role user"),
         ("status.conditions.1.status", "False", "database far"),
-        ("spec.region", ["malformed"], f"{SERVED} frozen unlisted"),
+        ("spec.region", ["malformed"], SERVED),
     ],
 )
 def test_plane_edit_and_its_reversal_signal_exactly_the_affected_orders(
