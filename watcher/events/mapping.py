@@ -9,6 +9,7 @@ from activities.clients.kube.cluster import Object
 from watcher import changes
 from watcher.index.dependencies import Dependency, Place
 from watcher.index.orders import OrderIndex
+from watcher.index.planes import PlaneViews
 from workflows.api.controlplane import parse_plane_without_entries
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -244,15 +245,18 @@ def by_store(kind: Kind) -> Lookup:
         store = {"kind": kind.kind, "name": body["metadata"]["name"]}
         for plane, views in index.planes.items():
             if views.plane.store_ref == store:
-                yield from (ref for ref in index.of_plane(plane) if _uses_store_in(ref, body))
+                yield from (ref for ref in index.of_plane(plane) if _uses_store_in(ref, body, views))
 
     return orders
 
 
-def _uses_store_in(ref: OrderRef, store: Object) -> bool:
+def _uses_store_in(ref: OrderRef, store: Object, views: PlaneViews) -> bool:
     if ref.kind == CONTROL_PLANE.kind:
         labels = store["metadata"].get("labels") or {}
-        return (labels.get(PLANE_NAMESPACE), labels.get(PLANE_NAME)) == (ref.namespace, ref.name)
+        is_labelled = (labels.get(PLANE_NAMESPACE), labels.get(PLANE_NAME)) == (ref.namespace, ref.name)
+        # Any tenant can create and delete a store with these labels, and each signal makes the ControlPlane log in.
+        service = OrderRef(kind=KEYSTONE_SERVICE.kind, cluster="", namespace=_namespace(store), name="any")
+        return is_labelled and views.allows(service)
     return ref.kind == KEYSTONE_SERVICE.kind and ref.namespace == _namespace(store)
 
 

@@ -14,6 +14,7 @@ from tests.support.watcher.objects import Recorder, child, order, plane, ready, 
 from watcher.queue.probes import DependencyProbes
 from watcher.queue.resyncs import PeriodicResyncs
 from workflows.api import kinds
+from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE, TENANT_STORE
 from workflows.keystone import findings, korc
 from workflows.keystone.resync.rejection import describe_rejected_admin
 from workflows.reconcile.order import OrderRef
@@ -107,3 +108,11 @@ async def test_forged_recovery_does_not_signal_the_waiting_orders_of_others(hous
         house.changed()
         await probes.round()
         assert ("bystander" in {each.name for each in house.changed()}) is (reason == "OpenBaoError")
+
+
+@pytest.mark.parametrize(("namespace", "signalled"), [("team-a", {SERVED}), ("unassigned", set())])
+def test_deleted_store_signals_the_control_plane_only_from_a_namespace_that_gets_a_copy(house, namespace, signalled):
+    labels = {PLANE_NAMESPACE: "openstack", PLANE_NAME: "cp"}
+    copy = {"metadata": {"namespace": namespace, "name": TENANT_STORE, "labels": labels}}
+    house.handler(kinds.SECRET_STORE).on_event("DELETED", copy)
+    assert house.changed() == signalled
