@@ -48,12 +48,12 @@ def with_deferral_recorded(source: Body, order: ServiceOrder, observed: Observed
 def has_always_delivered_credentials(order: ServiceOrder, observed: Observed) -> bool:
     """True if an account that delivers application credentials has never delivered a password.
 
-    Earlier releases did not record that. It is certain only for an order that was never edited, and whose delivery
-    began after K-ORC first needed the password. Otherwise, an earlier order of the same name may have delivered it.
+    Earlier releases did not record that. It is certain only for an order that was never edited, and whose consumer
+    Secret is newer than K-ORC's login. An older one may have had the password from an earlier order of the same name.
     """
-    source = observed.get(delivery.source_secret(order))
+    consumer = observed.get(delivery.consumer_secret_reference(order.ref))
     login = order.children.find_owned(SECRET, LOGIN, observed)
-    if order.generation != 1 or source is None or login is None:
+    if order.generation != 1 or consumer is None or login is None:
         return False
-    delivering_since, login_since = source.metadata.creation_timestamp, login.metadata.creation_timestamp
+    delivering_since, login_since = consumer.metadata.creation_timestamp, login.metadata.creation_timestamp
     return delivering_since is not None and login_since is not None and login_since <= delivering_since

@@ -7,9 +7,10 @@ from functools import partial
 import pytest
 
 from deploy.local import kube
+from tests.support.stack.admins import administrator, saved
 from tests.support.stack.services import KORC, account
 from tests.support.stack.shell import Shell
-from tests.support.stack.stage import until
+from tests.support.stack.stage import CP, Plane, unique, until
 from tests.support.upgrades.installing import CHECKOUT, install, installed
 
 pytestmark = pytest.mark.timeout(900)
@@ -17,8 +18,9 @@ PASSWORD, CREDENTIAL = "Password", "ApplicationCredential"
 RELEASE_0_9 = "f37c5d4e"
 
 
-async def placed(register, type_):
-    service = await register("typed", account=lambda name: account(name, "member", credentialType=type_)).place()
+async def placed(register, type_, plane=CP):
+    service = register("typed", plane=plane, account=lambda name: account(name, "member", credentialType=type_))
+    await service.place()
     await service.is_ready(120)
     return service, await service.credentials()
 
@@ -65,6 +67,30 @@ async def test_previous_password_ends_with_the_grace_period_and_credentials_stay
     assert "previousPasswordDeleteAt" not in (await service.status())["account"]
     # K-ORC needs the new password to delete this credential, and to create the next one.
     await rotate_now(service, tmp_path, credential)
+
+
+async def test_credentials_are_deleted_after_a_new_password_although_the_admin_cannot_delete_them(
+    real_stack, register, tmp_path
+):
+    """Keystone lets no restricted application credential delete another, so K-ORC needs the account's password."""
+    plane = Plane(unique("restricted"), "my-cloud")
+    async with administrator(real_stack) as admin, real_stack.served_namespace(plane):
+        clouds = saved(tmp_path, admin=await admin.cloud_with_credential())
+        await Shell(real_stack, tmp_path, OS_CLIENT_CONFIG_FILE=str(clouds)).run(
+            f"c5c3-orders plane init {plane.name} -n {plane.namespace} --allow-services team-a | kubectl apply -f -"
+        )
+        service, credential = await placed(register, CREDENTIAL, plane)
+        try:
+            password = await rotate_now(service, tmp_path, credential, await switched(service, PASSWORD))
+
+            credential = await switched(service, CREDENTIAL)
+            await service.edit(account={"roles": ["member", unique("missing")], "rotation": {"gracePeriod": "1s"}})
+            await until(partial(works, service, password), lambda accepted: not accepted, 120, 2)
+            await until(service.status, lambda status: "previousPasswordGeneration" not in status["account"], 120)
+        finally:
+            await service.delete()
+            await service.gone(120)
+        assert [await works(service, credential)] == [False]
 
 
 async def test_rotate_now_names_a_credential_that_outlives_its_korc_object(real_stack, register, tmp_path):

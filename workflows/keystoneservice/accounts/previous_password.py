@@ -25,7 +25,7 @@ from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import passwords
 from workflows.logins.passwords import HIDDEN
 from workflows.reconcile.decision import Write, annotate
-from workflows.reconcile.observed import Body, Observed, reference_to
+from workflows.reconcile.observed import Observed, reference_to
 from workflows.reconcile.times import rfc3339
 
 
@@ -49,12 +49,10 @@ def annotations_of_new_secret(order: ServiceOrder, account: Account) -> dict[str
     return {} if account.delivers_password else {HIDDEN: _spec_version(order, order.generation)}
 
 
-def objects_to_read(order: ServiceOrder, account: Account, observed: Observed) -> tuple[Body, ...]:
-    """Returns the Secrets in the order's namespace that `decide_previous_password` needs."""
+def needs_consumer_secret(order: ServiceOrder, account: Account, observed: Observed) -> bool:
+    """True if the step has to read the consumer Secret for `decide_previous_password`."""
     secret = _current_secret(order, observed)
-    if account.delivers_password or secret is None or _is_marked_hidden(order, secret):
-        return ()
-    return delivery.consumer_secret_reference(order.ref), delivery.source_secret(order)
+    return not account.delivers_password and secret is not None and not _is_marked_hidden(order, secret)
 
 
 def decide_previous_password(
@@ -120,7 +118,7 @@ def _is_hidden(order: ServiceOrder, status: AccountStatus, generation: int, secr
     """True if the password in `secret` has never been delivered. The spec must declare application credentials."""
     if _is_marked_hidden(order, secret):
         return True
-    if _may_be_in_consumer_secret(order, secret, observed):
+    if status.previous_password_generation == generation or _may_be_in_consumer_secret(order, secret, observed):
         return False
     # `revoke --undo` does not read the order, so it cannot mark its password. No step has reported that password yet.
     is_new = status.password_generation is not None and status.password_generation < generation

@@ -39,6 +39,7 @@ from tests.support.decisions.objects import (
     unreported,
     with_data,
     with_meta,
+    with_spec,
     with_status,
     writes,
 )
@@ -67,7 +68,7 @@ from workflows.logins.generations import (
     GenerationOrigin,
     Generations,
 )
-from workflows.logins.login import Login, PasswordState, decide_login, withdraw_user_password
+from workflows.logins.login import Login, PasswordState, decide_login, is_outdated, withdraw_user_password
 from workflows.logins.restriction import ORDER_GENERATION, Restriction, RestrictionImports
 from workflows.logins.restriction_imports import was_restriction_pruned
 from workflows.reconcile.decision import Decision, WriteOperation
@@ -325,6 +326,14 @@ def test_password_that_keystone_could_reject_is_withdrawn_while_korc_may_send_it
     assert not decide_login(changing, seen(OFFERED, ONE)).writes
     assert not withdraw_user_password(CHILDREN, seen(WITHDRAWN, busy))
     assert not decide_login(replace(LOGIN, password=PasswordState.DUE), seen(OFFERED), needed_since=NOW).ready
+
+
+def test_withdrawn_login_is_outdated_only_if_the_admin_cannot_delete_a_credential() -> None:
+    as_admin = with_spec(ONE, cloudCredentialsRef={"secretName": "admin"})
+    denied = reporting(deleting(as_admin), retrying("but got 403"))
+    assert is_outdated(LOGIN, seen(WITHDRAWN, denied))
+    assert not is_outdated(LOGIN, seen(WITHDRAWN, ONE))
+    assert not is_outdated(LOGIN, seen(annotated(WITHDRAWN, {rejected_password.REFUSED: LOGIN.digest("x")}), denied))
 
 
 def test_rejected_password_is_offered_again_only_once_user_and_project_are_known_to_be_enabled() -> None:

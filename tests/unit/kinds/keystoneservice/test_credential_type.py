@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -58,7 +59,10 @@ async def as_left_by_0_9(story):
     """Removes what release 0.9.0 did not record."""
     name = f"{prefix(story.service)}password-v1"
     await story.admin.patch(SECRET, story.plane, name, {"metadata": {"annotations": {HIDDEN: None}}})
-    fields = {"previousPasswordGeneration": None, "previousPasswordDeleteAt": None}
+    await set_status(story, previousPasswordGeneration=None, previousPasswordDeleteAt=None)
+
+
+async def set_status(story, **fields):
     await story.admin.patch(KEYSTONE_SERVICE, story.tenant, "billing", {"status": {"account": fields}}, sub="status")
 
 
@@ -274,6 +278,22 @@ async def test_undo_of_a_revocation_leaves_no_previous_password(story):
     assert (await status(story))["passwordGeneration"] == 2
 
 
+@pytest.mark.parametrize("is_reported", [True, False])
+@story_test
+async def test_password_of_an_undo_ends_too_once_it_was_delivered(story, is_reported):
+    await placed(story, PASSWORD)
+    lockout = LockedOut(story)
+    await lockout.take()
+    await lockout.undo()
+    password = await working(story)
+    await story.edit(story.service, account={"credentialType": CREDENTIAL})
+    if not is_reported:
+        await set_status(story, passwordGeneration=1)
+    await story.turns(12, 1)
+    await after(story, 10)
+    assert not story._token(password)
+
+
 @story_test
 async def test_account_without_a_schedule_names_a_credential_whose_korc_object_is_lost(story):
     lost = await placed(story, CREDENTIAL)
@@ -284,9 +304,11 @@ async def test_account_without_a_schedule_names_a_credential_whose_korc_object_i
     assert f"{prefix(story.service)}credential-v1" in leftovers_remark_in(message)
 
 
+@pytest.mark.parametrize("first", [PASSWORD, CREDENTIAL])
 @story_test
-async def test_upgrade_gives_a_switched_account_one_grace_period(story):
-    password = await placed(story, PASSWORD)
+async def test_upgrade_gives_a_switched_account_one_grace_period(story, first):
+    await placed(story, first)
+    password = await switched(story, PASSWORD)
     await switched(story, CREDENTIAL)
     await after(story, 9)
     await as_left_by_0_9(story)
@@ -305,6 +327,28 @@ async def test_upgrade_keeps_the_password_of_an_account_that_never_delivered_it(
     await story.edit(story.service, account={"rotation": {"gracePeriod": "0s"}})
     await after(story, 20)
     assert (await status(story))["passwordGeneration"] == 1
+
+
+@pytest.mark.parametrize("loses", ["its status", "its Secret"])
+@story_test
+async def test_order_that_was_recreated_with_another_type_ends_the_password_in_its_secret(story, loses):
+    password = await placed(story, PASSWORD)
+    await story.backup_is_made()
+    await story.lose_and_restore([story.service], status=False)
+    await story.strip(story.service)
+    await asyncio.sleep(60)
+    await story.order(story.service, account=account(CREDENTIAL, mode="Manual", gracePeriod="10h"))
+    await story.turns(25, 1)
+    assert await working(story) != password
+    assert story._token(password)
+    if loses == "its status":
+        await as_left_by_0_9(story)
+    else:
+        secret = await story.admin.get(SECRET, story.tenant, "billing-credentials")
+        await story.admin.delete(SECRET, story.tenant, "billing-credentials", secret["metadata"]["uid"])
+    await story.turns(5, 1)
+    await after(story, 10)
+    assert not story._token(password)
 
 
 @story_test
