@@ -15,7 +15,7 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.tenants import prefix
 from worker.cli.cluster.orders import order_of
-from worker.cli.consumers.replacement import deadline
+from worker.cli.consumers.replacement import deadline, replaced_at
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import KEYSTONE_SERVICE, KORC_APPLICATION_CREDENTIAL, SECRET
 from workflows.keystoneservice.kind import KIND
@@ -122,9 +122,19 @@ async def test_status_shows_the_end_of_the_grace_period_with_the_delivery(story)
 
 
 def test_explain_and_doctor_give_a_workload_with_the_previous_password_until_the_end_of_its_grace_period():
-    account = {"previousPasswordDeleteAt": "2999-01-01T00:00:00Z", "applicationCredential": {"credentialID": "a"}}
-    body = {"metadata": {"name": "billing", "namespace": "team-a"}, "spec": {}, "status": {"account": account}}
-    assert deadline(order_of(KEYSTONE_SERVICE, "", body), KIND, datetime.now(UTC)).at.year == 2999
+    first = {"credentialID": "a", "credentialGeneration": 1, "lastRotation": "2025-01-01T00:00:00Z"}
+    body = {
+        "metadata": {
+            "name": "billing",
+            "namespace": "team-a",
+            "generation": 2,
+            "creationTimestamp": "2020-01-01T00:00:00Z",
+        },
+        "spec": {"account": account(CREDENTIAL)},
+        "status": {"account": {"previousPasswordDeleteAt": "2999-01-01T00:00:00Z", "applicationCredential": first}},
+    }
+    order = order_of(KEYSTONE_SERVICE, "", body)
+    assert (replaced_at(order).year, deadline(order, KIND, datetime.now(UTC)).at.year) == (2025, 2999)
 
 
 @story_test
