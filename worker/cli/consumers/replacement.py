@@ -33,7 +33,7 @@ def replaced_at(order: Order) -> datetime | None:
     if account and application.previous_delete_at and not application.id:
         # The service switched from an application credential back to its password when the grace period started.
         return application.previous_delete_at - Schedule.model_validate(account.get("rotation") or {}).grace_period
-    if account and application.id and order.raw["metadata"].get("generation", 1) > 1:
+    if account and application.id and order.status.get("observedGeneration", 1) > 1:
         # After an edit, even the first application credential of a service may have replaced its password.
         return application.last_rotation
     dates = credential_of(order.status)

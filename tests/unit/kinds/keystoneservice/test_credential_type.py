@@ -127,11 +127,13 @@ def test_explain_and_doctor_give_a_workload_with_the_previous_password_until_the
         "metadata": {
             "name": "billing",
             "namespace": "team-a",
-            "generation": 2,
             "creationTimestamp": "2020-01-01T00:00:00Z",
         },
         "spec": {"account": account(CREDENTIAL)},
-        "status": {"account": {"previousPasswordDeleteAt": "2999-01-01T00:00:00Z", "applicationCredential": first}},
+        "status": {
+            "observedGeneration": 2,
+            "account": {"previousPasswordDeleteAt": "2999-01-01T00:00:00Z", "applicationCredential": first},
+        },
     }
     order = order_of(KEYSTONE_SERVICE, "", body)
     assert (replaced_at(order).year, deadline(order, KIND, datetime.now(UTC)).at.year) == (2025, 2999)
