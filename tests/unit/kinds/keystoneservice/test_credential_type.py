@@ -57,7 +57,8 @@ async def status(story):
 
 async def as_left_by_0_9(story):
     """Removes what release 0.9.0 did not record."""
-    name = f"{prefix(story.service)}password-v1"
+    generation = (await status(story))["passwordGeneration"]
+    name = f"{prefix(story.service)}password-v{generation}"
     await story.admin.patch(SECRET, story.plane, name, {"metadata": {"annotations": {HIDDEN: None}}})
     await set_status(story, previousPasswordGeneration=None, previousPasswordDeleteAt=None)
 
@@ -302,6 +303,9 @@ async def test_password_of_an_undo_ends_too_once_it_was_delivered(story, is_repo
     if not is_reported:
         await set_status(story, passwordGeneration=1)
     await story.turns(12, 1)
+    if is_reported:
+        await as_left_by_0_9(story)
+        await story.turns(1)
     await after(story, 10)
     assert not story._token(password)
 
