@@ -179,11 +179,13 @@ async def test_unknown_key_in_the_registrations_freezes_only_new_services(story)
 
 
 @team_test
-async def test_invalid_value_for_retention_retains_the_project(story):
+async def test_invalid_value_freezes_a_provisioned_order_and_retains_its_project(story):
     project = on_edge(PROJECT, "kept")
     await placed(story, project, deletionPolicy="Delete")
     (project_id,) = story.made_by(project)
     await add_to_entries(story, retainProjects="always")
+    await story.world.reconcile(project)
+    assert (await reported(story, project))[0] == "AssignmentInvalid"
     assert await is_deleted(story, project)
     assert project_id in story.keystone.rows
 

@@ -7,6 +7,7 @@ import json
 import pytest
 from temporalio.contrib.pydantic import pydantic_data_converter
 
+from activities.lockout.passes import _plane_for
 from deploy.local.parts.crds import load
 from tests import ROOT
 from watcher.index.planes import PlaneViews
@@ -63,6 +64,12 @@ def test_key_in_a_plane_that_cobaltcore_manages_is_not_unknown():
 def test_invalid_neighbor_does_not_fail_the_check_for_a_second_database():
     ours = plane(infrastructure={"database": {"clusterRef": {"name": "mariadb"}}})
     assert check_duplicate_database(parse_plane(ours), [ours, plane("other", secretStoreRef="openbao")]) is None
+
+
+def test_revoke_prefers_a_valid_plane_to_its_invalid_neighbor():
+    status = {"conditions": [{"type": "AdminCredentialReady", "status": "True"}]}
+    planes = [parse_plane({**raw, "status": status}) for raw in (plane("a", secretStoreRef="openbao"), plane("cp"))]
+    assert _plane_for(REGISTRY["KeystoneUser"], planes).metadata.name == "cp"
 
 
 @pytest.mark.parametrize(
