@@ -34,7 +34,10 @@ async def test_rendered_admission_policies_equal_the_stored_ones_so_helm_sees_no
     helm: Helm, api_stack: Stack
 ) -> None:
     """Helm 4 applies server-side. An atomic field that omits a default differs from the stored one, and conflicts."""
-    policies = [one for one in helm.render(PRODUCT, NEEDED) if one["kind"] == "ValidatingAdmissionPolicy"]
+    rendered = helm.render(PRODUCT, {**NEEDED, "planes": {"serve": ["my-cloud"]}})
+    # The stack does not protect the namespaces of ControlPlanes.
+    installed = [one for one in rendered if one["metadata"]["name"] != "plane-namespaces.c5c3.io"]
+    policies = [one for one in installed if one["kind"] == "ValidatingAdmissionPolicy"]
     assert policies
     for one in policies:
         path = f"/apis/{one['apiVersion']}/validatingadmissionpolicies/{one['metadata']['name']}"

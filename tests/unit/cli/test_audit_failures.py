@@ -171,7 +171,7 @@ async def test_unreadable_keystone_is_one_finding_and_is_not_tried_again(story):
 
 @story_test
 async def test_invalid_control_plane_hides_no_other(story):
-    body = {"metadata": {"namespace": "other", "name": "cp"}, "spec": {"namespace_assignments": "team-a"}}
+    body = {"metadata": {"namespace": "other", "name": "cp"}, "spec": {"secretStoreRef": "openbao"}}
     await story.admin.create(kinds.CONTROL_PLANE, body)
     story.keystone.remove(credential_of(story))
     assert await problems(story) == {

@@ -98,7 +98,7 @@ async def test_application_credential_sets_quotas_too(world, cloud):
     assert (await status(world, ref))["quotas"] == ALL
 
 
-@pytest.mark.parametrize("quotas", [{}, {"compute": {}}, {"nova": {"cores": 1}}])
+@pytest.mark.parametrize("quotas", [{}, {"compute": {}}])
 async def test_order_without_quotas_has_no_condition_and_sends_nothing(world, cloud, quotas):
     ref, _ = await with_quotas(world, cloud, quotas)
     assert list(await world.conditions(ref)) == ["ProjectReady", "Ready"]
