@@ -11,7 +11,7 @@ _LONGEST_REPEATED = 150
 """A fix with more characters than this is printed once, and other sections link to it."""
 _SAID_ONCE = {
     " This reason is also reported if an order in another namespace already uses the same generated object names.": (
-        " Rarely, [the generated names collide](#credentialcollision)."
+        " It can also be [a reused namespace name, or a collision of the generated names](#credentialcollision)."
     ),
     " If the generated names are in use, choose a different `metadata.name` instead.": "",
     " is frozen: nothing is created, rotated or repaired.": " is [frozen](concepts.md#frozen-orders).",

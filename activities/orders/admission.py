@@ -136,8 +136,9 @@ class AdmissionReader:
         return OrderReadResult(admission, raw, order_cluster)
 
     async def _namespace_uid(self, ref: OrderRef, order: ObservedOrder, order_cluster: Cluster) -> str:
-        """Returns the uid for the owner reference of a delivered Secret. It is empty if the kind delivers none."""
-        if not self._kinds[ref.kind].delivers_secret:
+        """Returns the uid for the owner reference of a delivered Secret, and for the record of a new order."""
+        kind = self._kinds[ref.kind]
+        if not kind.delivers_secret and (order.was_ready or not kind.identity.fixed_children):
             return ""
         return await self._namespaces.uid(order_cluster, ref.namespace, order.uid)
 

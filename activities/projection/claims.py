@@ -17,11 +17,13 @@ from workflows.reconcile.naming import EXACT
 from workflows.reconcile.times import micro_time
 
 
-def manifest(namespace: str, name: str, holder: str, labels: Mapping[str, str]) -> Object:
-    return {
-        "metadata": {"name": name, "namespace": namespace, "labels": dict(labels)},
-        "spec": {"holderIdentity": holder, "acquireTime": micro_time(datetime.now(UTC))},
-    }
+def manifest(
+    namespace: str, name: str, holder: str, labels: Mapping[str, str], annotations: Mapping[str, str] | None = None
+) -> Object:
+    meta: Object = {"name": name, "namespace": namespace, "labels": dict(labels)}
+    if annotations:
+        meta["annotations"] = dict(annotations)
+    return {"metadata": meta, "spec": {"holderIdentity": holder, "acquireTime": micro_time(datetime.now(UTC))}}
 
 
 async def claim(writer: Writer, namespace: str, name: str, holder: str, labels: Mapping[str, str]) -> str | None:
@@ -53,9 +55,18 @@ async def holder_of_legacy_claim(cluster: ClusterReader, next_write: Write, clai
     return None if holder == claimant else holder
 
 
-async def relabel(writer: Writer, namespace: str, name: str, labels: Mapping[str, str | None]) -> None:
-    """Changes the claim's labels, not its holder. A value of None removes the label."""
-    await writer.patch(LEASE, namespace, name, {"metadata": {"labels": dict(labels)}})
+async def relabel(
+    writer: Writer,
+    namespace: str,
+    name: str,
+    labels: Mapping[str, str | None],
+    annotations: Mapping[str, str | None] | None = None,
+) -> None:
+    """Changes the claim's labels and annotations, not its holder. A value of None removes its key."""
+    meta = {"labels": dict(labels)}
+    if annotations:
+        meta["annotations"] = dict(annotations)
+    await writer.patch(LEASE, namespace, name, {"metadata": meta})
 
 
 async def drop(writer: Writer, namespace: str, labels: Mapping[str, str], keep: Collection[str] = ()) -> None:

@@ -7,19 +7,24 @@ owner. So only one order at a time may use a prefix in a ControlPlane's namespac
 The prefix belongs to the order that has the first of its kind's `Identity.fixed_children`. If none exists, it belongs
 to the order that has created its Lease, which the write guard does before an order's first write. The children take
 precedence because an order from an earlier release has no Lease, and a Lease can be outdated after a rollback.
+
+The Lease also records the order and its namespace (`workflows.reconcile.origin`).
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 
 from activities.clients.errors import Conflict, NotServed
-from activities.clients.kube.cluster import ClusterReader
+from activities.clients.kube.cluster import ClusterReader, Object
 from activities.projection import claims
 from activities.projection.writer import Writer
 from workflows.api.kinds import LEASE, Kind
 from workflows.api.meta import Meta
 from workflows.declaration.kind import OrderKind
+from workflows.reconcile import origin
 from workflows.reconcile.concurrency import run_concurrently
 from workflows.reconcile.naming import CLAIMS, PREFIX, prefix_claim_name
 from workflows.reconcile.payloads import PrefixState, StepInput
@@ -29,14 +34,21 @@ from workflows.reconcile.payloads import PrefixState, StepInput
 class PrefixOwner:
     """The owner of a child prefix, from the point of view of one order.
 
-    is_own     the order owns the prefix
-    rival      the other order that owns it, for the log. A status must not name it, because it may be another tenant's
-    claim_uid  the uid of the prefix's Lease, if that is the order's
+    is_own        the order owns the prefix
+    rival         the other order that owns it, for the log. A status must not name it, because it may be another
+                  tenant's
+    claim         the prefix's Lease, if that is the order's
+    oldest_child  when the oldest of the order's fixed children was created
     """
 
     is_own: bool = False
     rival: str = ""
-    claim_uid: str = ""
+    claim: Object | None = field(default=None, repr=False)
+    oldest_child: datetime | None = None
+
+    @property
+    def claim_uid(self) -> str:
+        return str(self.claim["metadata"]["uid"]) if self.claim else ""
 
     @property
     def is_free(self) -> bool:
@@ -50,6 +62,7 @@ class ChildPrefix:
         self.management = management
         self._kind = kind
         self._ref = inputs.ref
+        self._order = inputs.order
         self._namespace = inputs.order.plane_namespace
         self._marks = kind.marks(inputs.ref, inputs.order.uid)
         self._was_free = inputs.order.prefix is PrefixState.FREE
@@ -65,12 +78,18 @@ class ChildPrefix:
             self._read(LEASE, self._lease_name),
         )
         by_claim = self._owner_of(lease)
-        for child in filter(None, children):
+        found = [Meta.model_validate(child["metadata"]) for child in children if child]
+        for child in found:
             if self._marks.owns(child):
-                return PrefixOwner(is_own=True, claim_uid=by_claim.claim_uid)
+                times = (each.creation_timestamp for each in found if self._marks.owns(each))
+                return replace(by_claim, is_own=True, rival="", oldest_child=min(filter(None, times), default=None))
             if rival := self._rival_of(child):
-                return PrefixOwner(rival=rival, claim_uid=by_claim.claim_uid)
+                return PrefixOwner(rival=rival, claim=by_claim.claim)
         return by_claim
+
+    async def read_own_claim(self) -> Object | None:
+        """Returns the prefix's Lease, if that is the order's."""
+        return self._owner_of(await self._read(LEASE, self._lease_name)).claim
 
     async def read_owner_again(self) -> PrefixOwner:
         """Like `read_owner`, for a step. If the admission found the prefix free, any new owner has a Lease."""
@@ -80,13 +99,16 @@ class ChildPrefix:
 
     async def claim(self, writer: Writer) -> PrefixOwner:
         """Creates the Lease, and returns its owner, which may be a faster order."""
-        labels = {**self._marks.labels, CLAIMS: PREFIX}
-        body = claims.manifest(self._namespace, self._lease_name, self._ref.workflow_id, labels)
+        body = self.manifest(origin.record(self._order.namespace_uid, datetime.now(UTC), self._order.uid))
         try:
             created = await writer.create(LEASE, body)
         except Conflict:
             return self._owner_of(await self._read(LEASE, self._lease_name))
-        return PrefixOwner(is_own=True, claim_uid=created["metadata"]["uid"])
+        return PrefixOwner(is_own=True, claim=created)
+
+    def manifest(self, annotations: Mapping[str, str]) -> Object:
+        labels = {**self._marks.labels, CLAIMS: PREFIX}
+        return claims.manifest(self._namespace, self._lease_name, self._ref.workflow_id, labels, annotations)
 
     async def release(self, writer: Writer, owner: PrefixOwner) -> None:
         """Deletes the order's Lease, if it has one.
@@ -97,12 +119,13 @@ class ChildPrefix:
         if owner.claim_uid:
             await writer.unguarded.delete(LEASE, self._namespace, self._lease_name, owner.claim_uid)
 
-    def _owner_of(self, lease: Meta | None) -> PrefixOwner:
+    def _owner_of(self, lease: Object | None) -> PrefixOwner:
         if lease is None:
             return PrefixOwner()
-        if self._marks.owns(lease):
-            return PrefixOwner(is_own=True, claim_uid=lease.uid)
-        return PrefixOwner(rival=self._rival_of(lease) or f"the creator of Lease {lease.name}")
+        meta = Meta.model_validate(lease["metadata"])
+        if self._marks.owns(meta):
+            return PrefixOwner(is_own=True, claim=lease)
+        return PrefixOwner(rival=self._rival_of(meta) or f"the creator of Lease {meta.name}")
 
     def _rival_of(self, child: Meta) -> str:
         """Returns the order with the same prefix that this child belongs to. The steps report other foreign objects."""
@@ -111,10 +134,10 @@ class ChildPrefix:
             return ""
         return labelled_ref.workflow_id
 
-    async def _read(self, resource: Kind, name: str) -> Meta | None:
+    async def _read(self, resource: Kind, name: str) -> Object | None:
         # List by name, because the worker lacks the `get` permission for some kinds.
         try:
-            listed = await self.management.list(resource, self._namespace, name=name, metadata_only=True)
+            listed = await self.management.list(resource, self._namespace, name=name, metadata_only=resource != LEASE)
         except NotServed:
             return None
-        return next((Meta.model_validate(item["metadata"]) for item in listed["items"]), None)
+        return next(iter(listed["items"]), None)

@@ -84,8 +84,8 @@ rules:
   - apiGroups: [rabbitmq.com]
     resources: [rabbitmqclusters]
     verbs: [get, list, watch]
-  # Read an order's namespace to make it a co-owner of the delivered objects, and to check during teardown whether it is
-  # being deleted.
+  # Read an order's namespace to distinguish it from an earlier one with the same name, to make it a co-owner of the
+  # delivered objects, and to check during teardown whether it is being deleted.
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
@@ -159,6 +159,7 @@ rules:
     verbs: [get, list, watch, create, patch, delete]
   # Claims: create one Lease per Keystone name in the ControlPlane's namespace, and read it to find its holder. Teardown
   # deletes an order's claims by label, or removes the labels from the claim of a retained schema.
+  # Namespace records: annotate these Leases, and create and delete the Lease of a retained vhost.
   # Leader election: create and read the watcher's Lease in the operator's namespace.
   # Startup: the worker does not run while CobaltCore renews its Lease (c5c3.openstack.c5c3.io), and `run` lists Leases
   # in all namespaces to detect another installation.

@@ -52,7 +52,8 @@ rules:
       - keystonecatalogentries/finalizers
       - rabbitmqvhosts/finalizers
     verbs: [update]
-  # Read an order's namespace to make it a co-owner of the delivered Secret.
+  # Read an order's namespace to distinguish it from an earlier one with the same name, and to make it a co-owner of the
+  # delivered Secret.
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]

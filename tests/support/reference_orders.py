@@ -21,6 +21,7 @@ from tests.support.tenants import (
     labels,
     prefix,
 )
+from workflows.api.kinds import LEASE, NAMESPACE
 from workflows.reconcile.order import OrderRef
 
 DOMAIN = "cp-domain-default"
@@ -143,6 +144,21 @@ async def credential(owner: Order) -> Order:
     return await report(
         order, credentialID=id_, credentialGeneration=2, lastRotation=last, credentialExpiresAt=expiry, **fields
     )
+
+
+async def recorded(order: Order) -> Order:
+    """Adds the Lease that records the order's namespace, as its first reconciliation would."""
+    ref, world = order.ref, order.world
+    namespace = await world.home(ref.cluster).get(NAMESPACE, None, ref.namespace)
+    uids = {"order": (await world.live(ref))["metadata"]["uid"], "namespace": namespace["metadata"]["uid"]}
+    meta = {
+        "name": f"c5c3-prefix-{prefix(ref)[:-1]}",
+        "namespace": world.plane_ns,
+        "labels": {**labels(ref), "c5c3.io/claims": "prefix"},
+        "annotations": {f"c5c3.io/{key}-uid": uid for key, uid in uids.items()},
+    }
+    await world.admin.create(LEASE, {"metadata": meta, "spec": {"holderIdentity": ref.workflow_id}})
+    return order
 
 
 async def order_of(tenant: Tenant, kind: str) -> Order:

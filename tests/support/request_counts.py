@@ -15,14 +15,14 @@ class Requests(NamedTuple):
 
 
 EXPECTED = {
-    "KeystoneProject": Requests(18, 5, 19),
-    "KeystoneUser": Requests(34, 13, 27),
-    "KeystoneRoleAssignment": Requests(26, 12, 29),
-    "KeystoneApplicationCredential": Requests(45, 23, 47),
-    "KeystoneService": Requests(74, 23, 47),
-    "KeystoneCatalogEntry": Requests(43, 7, 21),
-    "MariaDBDatabase": Requests(46, 13, 64),
-    "RabbitMQVhost": Requests(44, 19, 42),
+    "KeystoneProject": Requests(19, 6, 19),
+    "KeystoneUser": Requests(34, 14, 27),
+    "KeystoneRoleAssignment": Requests(27, 13, 29),
+    "KeystoneApplicationCredential": Requests(45, 24, 47),
+    "KeystoneService": Requests(74, 24, 47),
+    "KeystoneCatalogEntry": Requests(44, 8, 21),
+    "MariaDBDatabase": Requests(47, 14, 64),
+    "RabbitMQVhost": Requests(44, 20, 43),
 }
-TEAM_UNTIL_READY = 146
-TEAM_UNTIL_DELETED = 143
+TEAM_UNTIL_READY = 148
+TEAM_UNTIL_DELETED = 147

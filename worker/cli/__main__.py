@@ -256,6 +256,25 @@ _FOR_PLATFORM_TEAMS = (
         resolve.revoke_arguments,
     ),
     ClusterCommand(
+        "hand-over",
+        "Give a namespace the data and credentials that earlier namespaces of its name have left.\n\nFor the platform"
+        " team. First verify that the namespace belongs to the same team. After a target cluster was rebuilt or"
+        " restored, use --cluster with --all-namespaces.",
+        [
+            Argument(["tenant"], metavar="[NAMESPACE[@CLUSTER]]", required=False),
+            Option(["--cluster"], metavar="NAME", help="The namespace's target cluster. Default: management."),
+            Option(["-A", "--all-namespaces"], is_flag=True, help="Apply to all namespaces of the --cluster."),
+            Option(
+                ["--plane"],
+                metavar="[NAMESPACE/]NAME",
+                help="Apply only to this ControlPlane and any others in the same namespace.",
+            ),
+            Option(["--dry-run"], is_flag=True, help="Show the affected orders without handing anything over."),
+            output(),
+        ],
+        resolve.hand_over_arguments,
+    ),
+    ClusterCommand(
         "doctor",
         "Check the installation and suggest fixes. Read-only.\n\n-o wide also lists the checks that have passed.",
         [

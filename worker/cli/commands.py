@@ -36,6 +36,7 @@ _FUNCTIONS = {
     "pause": "act.pause:pause",
     "unpause": "act.pause:unpause",
     "revoke": "revoke.revoke:run",
+    "hand-over": "act.handover:run",
     "doctor": "doctor.doctor:run",
     "selftest": "selftest.selftest:run",
     "audit": "audit.audit:run",

@@ -110,7 +110,29 @@ def wait_arguments(ctx: Context) -> None:
 
 
 def revoke_arguments(ctx: Context) -> None:
-    """Splits the argument `NAMESPACE[@CLUSTER]` of `revoke` into `namespace` and `cluster` in `ctx.params`."""
+    _split_tenant(ctx)
+    if ctx.params["undo"] and ctx.params["disable_projects"]:
+        raise click.UsageError(
+            "--undo and --disable-projects are mutually exclusive. --undo also re-enables the projects."
+        )
+
+
+def hand_over_arguments(ctx: Context) -> None:
+    """Sets `namespace` and `cluster` in `ctx.params`. With --all-namespaces, `namespace` is empty."""
+    if not ctx.params.pop("all_namespaces"):
+        if ctx.params["tenant"] is None:
+            raise click.UsageError("Specify a NAMESPACE, or a whole cluster with --cluster NAME --all-namespaces.")
+        _split_tenant(ctx)
+        return
+    cluster = ctx.params["cluster"]
+    if ctx.params.pop("tenant") is not None or not cluster:
+        raise click.UsageError("--all-namespaces requires --cluster NAME, and takes no NAMESPACE.")
+    ctx.params["namespace"] = ""
+    ctx.params["cluster"] = "" if cluster == MANAGEMENT else cluster
+
+
+def _split_tenant(ctx: Context) -> None:
+    """Splits the argument `NAMESPACE[@CLUSTER]` into `namespace` and `cluster` in `ctx.params`."""
     typed = ctx.params.pop("tenant")
     namespace, _, cluster = typed.partition("@")
     cluster = arguments.argument_or_flag("cluster", cluster, ctx.params["cluster"])
@@ -119,10 +141,8 @@ def revoke_arguments(ctx: Context) -> None:
     if not namespace or (meant_a_cluster and not cluster):
         raise click.UsageError("The namespace or cluster name is empty.")
     if "*" in namespace:
-        raise click.UsageError("`revoke` takes one namespace, not a prefix. Run it for each matching namespace.")
-    if ctx.params["undo"] and ctx.params["disable_projects"]:
         raise click.UsageError(
-            "--undo and --disable-projects are mutually exclusive. --undo also re-enables the projects."
+            f"`{ctx.command.name}` takes one namespace, not a prefix. Run it for each matching namespace."
         )
     ctx.params["namespace"] = arguments.namespace(namespace)
     ctx.params["cluster"] = "" if cluster == MANAGEMENT else cluster

@@ -86,6 +86,7 @@ class BrokerReport:
     error            why the management API has not answered. If it is set, only `logins` means anything
     tags             the vhost's tags; None if the broker has no such vhost
     is_foreign       the vhost belongs to another order with the same hash
+    is_withheld      the vhost may have been retained by an earlier namespace of the same name
     is_protected     an administrator has protected the vhost from deletion
     permitted_users  the users that have a permission in this vhost and in no other, which makes them the order's own.
                      In a foreign vhost, only those that have a User object of the order
@@ -98,6 +99,7 @@ class BrokerReport:
     error: str = ""
     tags: frozenset[str] | None = None
     is_foreign: bool = False
+    is_withheld: bool = False
     is_protected: bool = False
     permitted_users: frozenset[int] = frozenset()
     narrowed_users: frozenset[int] = frozenset()

@@ -115,7 +115,7 @@ def decide_lost_vhost(
     was_provisioned  the order's status names the vhost, and the order has a child
     """
     is_own = bool(report.permitted_users) or (was_provisioned and TAG in (report.tags or ()))
-    if report.is_foreign or not is_own:
+    if report.is_foreign or report.is_withheld or not is_own:
         return None
     if observed.get(topology.vhost()) is not None or BROKER_VHOST in observed.missing_crds:
         return None
@@ -155,7 +155,7 @@ def decide_vhost(
     if live is None:
         # The Vhost object was deleted manually, but the vhost is still in RabbitMQ. Recreate the object, because only
         # the topology operator deletes or tags a vhost. The common tag proves that an order created it.
-        is_own = was_provisioned and TAG in (broker.tags or ())
+        is_own = was_provisioned and TAG in (broker.tags or ()) and not broker.is_withheld
         if is_own and (drop or not tagged):
             return _recreate(topology, observed, drop=drop)
         return RemovalDecision()

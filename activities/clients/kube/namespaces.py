@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import re
+
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import ClusterReader, Object
 from workflows.api.kinds import NAMESPACE, Kind
+from workflows.reconcile.origin import NamespaceIdentity
+from workflows.reconcile.times import parse_rfc3339
 
 _MOST = 10_000
+_UID = re.compile("[-0-9A-Za-z]{1,64}")
 
 
 async def read(cluster: ClusterReader, name: str) -> Object | None:
@@ -17,6 +22,15 @@ async def read(cluster: ClusterReader, name: str) -> Object | None:
         if error.status == 403:
             return None
         raise
+
+
+async def identify(cluster: ClusterReader, name: str) -> NamespaceIdentity:
+    """Reads the namespace's uid and age. A malformed uid counts as unreadable, because a tenant may have written it."""
+    meta = (await read(cluster, name) or {}).get("metadata") or {}
+    uid = meta.get("uid")
+    if not isinstance(uid, str) or not _UID.fullmatch(uid):
+        return NamespaceIdentity()
+    return NamespaceIdentity(uid, parse_rfc3339(str(meta.get("creationTimestamp"))))
 
 
 async def is_gone(cluster: ClusterReader, name: str) -> bool:
@@ -50,10 +64,10 @@ class NamespaceUidCache:
     async def uid(self, cluster: ClusterReader, name: str, order: str) -> str:
         """The namespace's uid, cached under the order's uid. Empty if the namespace cannot be read."""
         if order not in self._uids:
-            namespace = await read(cluster, name)
-            if namespace is None:
+            namespace = await identify(cluster, name)
+            if not namespace.uid:
                 return ""
             if len(self._uids) >= _MOST:
                 self._uids.clear()
-            self._uids[order] = str(namespace["metadata"]["uid"])
+            self._uids[order] = namespace.uid
         return self._uids[order]

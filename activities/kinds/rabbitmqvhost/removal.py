@@ -12,7 +12,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
-from activities.kinds.rabbitmqvhost import broker, children
+from activities.kinds.rabbitmqvhost import broker, children, retention
 from activities.kinds.rabbitmqvhost.broker import BrokerLookupError
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
@@ -54,7 +54,7 @@ async def delete_broker_users(ctx: StepContext, *, is_teardown: bool) -> Removal
             return recreating
         return removal.decide_users(topology, (), report, observed)
 
-    return await _remove(ctx, decide, needs_all_replicas=True)
+    return await _remove(ctx, decide, needs_all_replicas=True, retains=is_teardown and not _drops_vhost(ctx))
 
 
 @implements(kind.REMOVE_VHOST)
@@ -62,18 +62,22 @@ async def remove_vhost(ctx: StepContext) -> RemovalDecision:
     drop = _drops_vhost(ctx)
     has_record = _reports_vhost(ctx) and not await _lacks_claim(ctx)
     stays = ""
+    vanished: Topology | None = None
     if ctx.plane_is_gone and not drop:
         await _tag_unchecked(ctx)
 
     def decide(topology: Topology, report: BrokerReport | None, observed: Observed) -> RemovalDecision:
-        nonlocal stays
+        nonlocal stays, vanished
         was_provisioned = has_record and report is not None and topology.owner_tag in (report.tags or ())
         decision = removal.decide_vhost(topology, report, observed, drop=drop, was_provisioned=was_provisioned)
         may_be_own = report is not None and report.tags is not None and not report.is_foreign
         stays = topology.vhost_name if may_be_own and not decision.remaining else ""
+        vanished = topology if report is not None and not may_be_own and not decision.remaining else None
         return decision
 
     decision = await _remove(ctx, decide)
+    if vanished is not None and not decision.blockers:
+        await retention.forget(ctx, vanished)
     if drop and stays and not decision.blockers and not ctx.read_only:
         text = (
             "vhost %r and its messages were kept in the broker, because there is no evidence that this order used it."
@@ -112,11 +116,15 @@ async def _lacks_claim(ctx: StepContext) -> bool:
     return all(lease["metadata"]["labels"].get(CLAIMS) == PREFIX for lease in leases["items"])
 
 
-async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool = False) -> RemovalDecision:
+async def _remove(
+    ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool = False, retains: bool = False
+) -> RemovalDecision:
     """Runs one stage of the removal with the broker's answers, and waits while the broker does not answer.
 
     The broker is asked even if the order has no child and no status, because both can be lost. If the plane or the
     RabbitmqCluster is gone, waiting would never end, so the children are deleted without answers.
+
+    retains  record the vhost's namespace first, while the children still show that it is the order's
     """
     async with await children.projection_of(ctx) as projection:
         topology = await children.read(ctx, projection)
@@ -124,6 +132,7 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
             if _reports_vhost(ctx):
                 _log_unchecked(ctx, topology, "The topology operator is not installed.")
             return RemovalDecision()
+        must_record = retains and retention.has_children(ctx, projection.observed)
         has_trace = bool(projection.observed.children) or _reports_vhost(ctx)
         needs_owner_tag = False
         if not projection.observed.children:
@@ -141,9 +150,13 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
         try:
             broker_client = await broker.find(ctx.management, ctx.inputs.order.plane_namespace, topology.cluster)
         except BrokerLookupError as error:
+            if must_record and not error.gone:
+                await retention.record(ctx, topology)
             if error.gone or ctx.plane_is_gone:
                 return await _remove_unchecked(ctx, projection, topology, decide)
             return unanswered(str(error), is_transient=error.reason != reasons.NOT_SUPPORTED)
+        if must_record:
+            await retention.record(ctx, topology, broker_client.cluster.management_url)
         if ctx.plane_is_gone:
             return await _remove_unchecked(ctx, projection, topology, decide)
         if broker_client.cluster.unavailable:
@@ -165,9 +178,13 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
                 return replace(decision, remaining=removal.describe_open_connections(broker_client.cluster))
             return decision
 
-        return await children.converge(
-            ctx, projection, lambda: broker_client.fetch_report(ctx, topology, projection.observed), decide_if_answered
-        )
+        async def ask() -> BrokerReport:
+            report = await broker_client.fetch_report(ctx, topology, projection.observed)
+            return await retention.check(
+                ctx, topology, projection.observed, report, broker_client.cluster.management_url
+            )
+
+        return await children.converge(ctx, projection, ask, decide_if_answered)
 
 
 async def _remove_unchecked(

@@ -9,7 +9,7 @@ from activities.clients.errors import StepError
 from activities.delivery import stores
 from activities.delivery.backup import deliver, read_value
 from activities.delivery.rotation import request_generation
-from activities.kinds.rabbitmqvhost import broker, children
+from activities.kinds.rabbitmqvhost import broker, children, retention
 from activities.kinds.rabbitmqvhost.broker import Broker, BrokerLookupError
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
@@ -24,6 +24,7 @@ from workflows.rabbitmqvhost import bus, delivery, kind, provision, reasons
 from workflows.rabbitmqvhost.bus import BrokerReport
 from workflows.rabbitmqvhost.topology import PASSWORD, PERMISSIONS, USERS, VHOSTS, Topology, cluster_of
 from workflows.rabbitmqvhost.users import UserGenerations, UserTerms
+from workflows.reconcile import origin
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Observed, parse_child
 from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
@@ -151,6 +152,7 @@ async def _provision(ctx: StepContext, projection: Projection, topology: Topolog
         report = await broker_client.fetch_report(
             ctx, topology, projection.observed, lambda report: users(report).desired
         )
+        report = await retention.check(ctx, topology, projection.observed, report, broker_client.cluster.management_url)
         desired_generation = users(report).desired
         await projection.get_missing(
             topology.secret(desired_generation),
@@ -163,6 +165,9 @@ async def _provision(ctx: StepContext, projection: Projection, topology: Topolog
         )
 
     def decide(report: BrokerReport, observed: Observed) -> Decision:
+        if report.is_withheld:
+            gate = origin.earlier_namespace_failure(ctx.inputs.ref, order.plane_key, order.namespace_uid)
+            return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.COLLISION, gate.message, gate.requeue_after))
         return provision.decide(
             replace(terms, report=report), status, observed, retain=spec.deletion_policy != "Delete"
         )

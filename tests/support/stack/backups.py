@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import NamedTuple, Self
@@ -66,15 +66,20 @@ class Backup:
         return found
 
     @asynccontextmanager
-    async def restored(self, *, status: bool, managers: bool = True) -> AsyncIterator[None]:
+    async def restored(
+        self, *, status: bool, managers: bool = True, meanwhile: Callable[[], Awaitable[None]] | None = None
+    ) -> AsyncIterator[None]:
         """Within the block the objects are back, and K-ORC and the product have yet to start.
 
-        managers  `managedFields` is restored too
+        managers   `managedFields` is restored too
+        meanwhile  runs while the objects are lost
         """
         async with stopped(self.stage):
             await self._scale_broker(0)
             await self._lose()
             await self._scale_broker(1)
+            if meanwhile:
+                await meanwhile()
             for place, saved in self.saved.items():
                 await self._restore(place, saved, status=status, managers=managers)
             yield

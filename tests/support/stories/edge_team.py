@@ -97,9 +97,12 @@ class EdgeTeam(Tenants):
             await targets.write(self, ref, {"status": status}, "status")
 
     def children(self) -> dict[tuple[str, str, str], str]:
-        """The versions of all objects in the ControlPlane's namespace."""
+        """The versions of all objects in the ControlPlane's namespace.
+
+        The Lease of a child prefix has its uid instead, because it records each recreated order.
+        """
         return {
-            place: live["metadata"]["resourceVersion"]
+            place: live["metadata"]["uid" if place[2].startswith("c5c3-prefix-") else "resourceVersion"]
             for place, live in self.admin.objects.items()
             if place[1] == self.plane
         }

@@ -219,10 +219,13 @@ class Story:
 
     async def order(self, ref: OrderRef, **spec: object) -> None:
         """Creates an order on the plane, unless it exists."""
+        home = self.world.home(ref.cluster)
+        if ref.cluster and await home.get(NAMESPACE, None, ref.namespace) is None:
+            await home.create(NAMESPACE, {"metadata": {"name": ref.namespace}})
         if await self.world.find(ref) is None:
             spec = {"controlPlaneRef": {"name": "cp", "namespace": self.plane}, **spec}
             body = {"metadata": {"name": ref.name, "namespace": ref.namespace}, "spec": spec}
-            await self.world.home(ref.cluster).create(REGISTRY.resources[ref.kind], body)
+            await home.create(REGISTRY.resources[ref.kind], body)
 
     async def edit(self, ref: OrderRef, **spec: object) -> None:
         await self.admin.patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, {"spec": spec})

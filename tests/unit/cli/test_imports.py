@@ -33,6 +33,7 @@ OUTPUTS = {
     "plane unassign a/cp b": "no ControlPlane",
     "revoke c -y": "error",
     "selftest -n a --plane a/cp --timeout 1": "order",
+    "hand-over c": "no ControlPlane",
     "audit": "orders",
     "after-restore --dry-run": "no ControlPlane",
     "openbao all --url=https://127.0.0.1:1 --ca=/no --cert=/no --key=/no --token-file=/no": "/no",

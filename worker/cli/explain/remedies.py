@@ -14,6 +14,7 @@ from worker.cli import FILES
 from worker.cli.output.names import qualified_namespace
 from workflows.delivery.secret import POLICY_ADVICE
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.origin import EARLIER_NAMESPACE
 
 PLACEHOLDERS = {
     "order": "ORDER",
@@ -85,12 +86,21 @@ _DENIED_SECRET = Remedy(
     who="tenant",
     see="how-to/consumers.md#labels-and-annotations",
 )
+_EARLIER_NAMESPACE = Remedy(
+    meaning="An earlier namespace with the same name may have left the resources that this order would take over.",
+    help="If they belong to your team, ask the platform team to hand them over. Otherwise, use different names.",
+    who="tenant",
+    see="how-to/deletions.md#reuse-a-namespace-name",
+    in_message=True,
+)
 
 
 def remedy(kind: str, condition: str, reason: str, message: str = "") -> Remedy | None:
     """Returns the entry that fits this kind and condition best. None if no kind has the reason."""
     if POLICY_ADVICE in message:
         return _DENIED_SECRET
+    if EARLIER_NAMESPACE in message:
+        return _EARLIER_NAMESPACE
 
     def misfit(entry: tuple[Chapter, ReasonTable]) -> tuple[bool, bool, bool, bool]:
         chapter, table = entry

@@ -369,9 +369,13 @@
           help: Create a KeystoneRoleAssignment for this user and project, or remove `spec.secret.projectRef`.
           in_message: true
         ServiceAccountCollision: &prefix-taken
-          meaning: An order in another namespace already uses the object names that are generated for this order.
+          meaning: >-
+            An earlier namespace with the same name has left resources for an order of this name, or an order in another
+            namespace already uses the object names that are generated for this order.
           who: tenant
-          help: Delete the order, and recreate it with a different `metadata.name`.
+          help: >-
+            If the resources belong to your team, ask the platform team to run the `hand-over` command in the message.
+            Otherwise, delete the order, and recreate it with a different `metadata.name`.
           in_message: true
 
 - kinds: [KeystoneRoleAssignment]

@@ -51,6 +51,7 @@ class RestoreReport(Model):
     unfinished  children with which K-ORC goes on
     without_id  children whose id a person has to record
     failed      children on which the API server has refused a write
+    namespaces  the restored namespaces whose records have got their new UID
     """
 
     dry_run: bool
@@ -60,6 +61,7 @@ class RestoreReport(Model):
     unfinished: list[ReportEntry]
     without_id: list[ReportEntry]
     failed: list[ReportEntry]
+    namespaces: tuple[str, ...] = ()
 
 
 def entry(child: Child, message: str = "", command: str = "") -> ReportEntry:
@@ -109,6 +111,7 @@ def print_text(report: RestoreReport) -> None:
     console.print(f"{changes.passwords:>7}  users, which get a new password once the operator starts")
     console.print(f"{changes.credentials:>7}  application credentials and vhost users, which are replaced too")
     console.print(f"{changes.logins:>7}  Secrets, so that K-ORC does not try outdated passwords")
+    console.print(f"{len(report.namespaces):>7}  namespaces' records, so that their orders keep their resources")
     _print_entries(
         console,
         "K-ORC had replaced these projects. Each replacement keeps its roles, so delete the replacement"

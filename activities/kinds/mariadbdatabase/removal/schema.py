@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from functools import partial
 
 from activities.clients.errors import OpenBaoError
@@ -24,6 +25,7 @@ from workflows.mariadbdatabase import manifests, removal, schema
 from workflows.mariadbdatabase.identifiers import SchemaKey, SchemaName
 from workflows.mariadbdatabase.removal import DATABASES, SchemaDisposition
 from workflows.mariadbdatabase.schema_removal import SchemaProgress
+from workflows.reconcile import origin
 from workflows.reconcile.naming import prefix_claim_name
 
 _log = logging.getLogger(__name__)
@@ -185,7 +187,7 @@ async def keep_used_schema(ctx: DatabaseContext, database: Child | None) -> None
             await claim_without_key(ctx, claim_name)
     else:
         claim_name = await _labelled_claim(ctx)
-    await keep_name(ctx, claim_name)
+    await keep_name(ctx, claim_name, is_used=True)
 
 
 async def claim_without_key(ctx: DatabaseContext, claim_name: str) -> None:
@@ -194,15 +196,20 @@ async def claim_without_key(ctx: DatabaseContext, claim_name: str) -> None:
     await claims.claim(ctx.writer, namespace, claim_name, ctx.inputs.ref.workflow_id, ctx.marks.labels)
 
 
-async def keep_name(ctx: DatabaseContext, claim_name: str) -> None:
-    """Lets the schema's claim outlast the order, so that a recreated order gets it back. Deletes the other claims."""
+async def keep_name(ctx: DatabaseContext, claim_name: str, *, is_used: bool) -> None:
+    """Lets the schema's claim outlast the order, so that a recreated order gets it back. Deletes the other claims.
+
+    is_used  this order has had the schema, so the claim records its namespace
+    """
     namespace = ctx.inputs.order.plane_namespace
     order_id = ctx.inputs.ref.workflow_id
     # Give a missing claim a key, because without one the next order of this name would accept any schema.
     labels = {**ctx.marks.labels, **new_key_labels(ctx)}
     if claim_name and await claims.claim(ctx.writer, namespace, claim_name, order_id, labels) == order_id:
+        namespace_uid = ctx.inputs.order.namespace_uid
+        record = origin.replacement(namespace_uid, datetime.now(UTC)) if is_used and namespace_uid else None
         # Claims are deleted by the order's labels, so remove those.
-        await claims.relabel(ctx.writer, namespace, claim_name, dict.fromkeys(ctx.marks.labels))
+        await claims.relabel(ctx.writer, namespace, claim_name, dict.fromkeys(ctx.marks.labels), record)
     await _delete_labelled_claims(ctx)
 
 

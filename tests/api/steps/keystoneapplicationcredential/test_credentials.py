@@ -66,7 +66,7 @@ async def test_unready_role_project_or_user_keeps_the_delivered_secret_and_delay
     tenant: Tenant,
 ) -> None:
     user, project, role = await given.member(tenant)
-    app = await given.credential(user)
+    app = await given.recorded(await given.credential(user))
     await app.set_status(lastRotation=ago(hours=721), nextRotation=ago(hours=1))
     before = await app.status()
     await role.set_status(roleID=None)

@@ -47,7 +47,7 @@ async def test_user_reference_is_checked_before_the_project_reference(tenant: Te
 @pytest.mark.row("R05", "R23")
 async def test_refused_order_keeps_its_assignment_and_the_ids_in_its_status(tenant: Tenant) -> None:
     user, project = await given.pair(tenant)
-    order = await given.assignment(user, project)
+    order = await given.recorded(await given.assignment(user, project))
     before = await order.status()
     assert set(before) == {"roleID", "userID", "projectID"}
     with tenant.untouched():

@@ -18,7 +18,7 @@ WAITING = "WaitingForServiceAccounts"
 @pytest.fixture
 async def due(tenant: Tenant) -> Order:
     """A user at generation 2 whose rotation is due."""
-    user = await given.user(tenant)
+    user = await given.recorded(await given.user(tenant))
     await user.set_status(lastPasswordRotation=ago(hours=721))
     return user
 

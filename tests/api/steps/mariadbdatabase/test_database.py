@@ -476,7 +476,8 @@ async def test_database_without_claim_or_schema_still_blocks_its_name_for_other_
     await ordering.world.reconcile(first)
     await ordering.world.reconcile(second)
     assert await both(ordering, second) == ("DatabaseCollision", "WaitingForCredentials")
-    assert (await ordering.database(first), await ordering.world.leases()) == (before, [])
+    assert (await ordering.database(first), await ordering.world.name_claims()) == (before, [])
+    assert second.workflow_id not in str(await ordering.world.leases())
 
 
 @pytest.mark.parametrize("served", [False, True])

@@ -31,7 +31,7 @@ WRITES = sorted(name for name, _ in inspect.getmembers(Writer, inspect.iscorouti
 
 # These modules are no steps. They write the order's finalizer and status, a renamed cluster's claim, and a lockout's
 # report, each bound to the uid or version that they have read.
-SHARED_ACTIVITIES = {"orders/activities.py", "orders/locating.py", "lockout/activity.py"}
+SHARED_ACTIVITIES = {"orders/activities.py", "orders/locating.py", "orders/origins.py", "lockout/activity.py"}
 
 
 def modules_with(matches: Callable[[ast.AST, set[str]], bool]) -> set[str]:

@@ -7,6 +7,7 @@ from copy import deepcopy
 
 import pytest
 
+from tests.support.stories.handover_command import hand_over
 from tests.support.stories.known import in_memory
 from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.ready_vhost import reasons, served
@@ -50,6 +51,14 @@ async def served_by_earlier_release(story):
     assert story.broker.vhosts == {story.vhost(): WITHOUT_OWNER}
 
 
+async def served_after_hand_over(story):
+    """A vhost that an earlier release has retained has no record of its namespace."""
+    await story.is_placed("one")
+    await story.turns(1)
+    await hand_over(story, story.tenant)
+    await served(story)
+
+
 async def deleted(story):
     await story.delete("one")
     await story.turns(14, 1)
@@ -84,7 +93,7 @@ def test_rejected_order_changes_nothing_in_another_orders_vhost(caplog, policy, 
 async def test_vhost_object_in_a_tenants_namespace_does_not_block_a_retained_vhost(story):
     story.broker.vhosts[story.vhost()] = WITHOUT_OWNER
     await create_rivals_child(story, "a-tenant", has_plane=False)
-    await served(story)
+    await served_after_hand_over(story)
 
 
 @pytest.mark.parametrize("child", ["kept", "lost", "set to delete"])
@@ -125,7 +134,7 @@ async def test_rejected_order_changes_nothing_while_the_broker_does_not_answer(s
 @story_test
 async def test_retained_vhost_is_reclaimed_and_then_has_the_owner_tag(story, tags):
     story.broker.vhosts[story.vhost()] = tags_of(story.one) if tags == "own" else WITHOUT_OWNER
-    await served(story)
+    await served_after_hand_over(story)
     assert story.broker.vhosts == {story.vhost(): tags_of(story.one)}
 
 

@@ -144,7 +144,7 @@ async def test_password_is_written_only_into_secrets() -> None:
 
 
 def answer(monkeypatch: pytest.MonkeyPatch, answers: BrokerReport, *, lacks_replica: bool) -> None:
-    bus = SimpleNamespace(unavailable="", lacks_replica=lacks_replica)
+    bus = SimpleNamespace(unavailable="", lacks_replica=lacks_replica, management_url="http://broker")
     rabbit = SimpleNamespace(cluster=bus, fetch_report=AsyncMock(return_value=answers))
     monkeypatch.setattr(broker, "find", AsyncMock(return_value=rabbit))
 

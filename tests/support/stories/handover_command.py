@@ -1,0 +1,15 @@
+"""Runs `hand-over` in a story."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+from worker.cli.act import handover
+from workflows.registry import REGISTRY
+
+
+async def hand_over(story, namespace, cluster="", **options):
+    clients = SimpleNamespace(registry=REGISTRY, clusters=AsyncMock(return_value=story.world.clusters))
+    given = {"plane": None, "dry_run": False, "output": "json", **options}
+    assert await handover.run(clients, namespace=namespace, cluster=cluster, **given) == 0
