@@ -16,7 +16,7 @@ from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.cluster.reads import in_batches
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
-from worker.cli.restore import finalizers, installation, logins, report, statuses
+from worker.cli.restore import finalizers, installation, logins, namespaces, report, statuses
 from worker.cli.restore.inventory import RestoredObjects
 from workflows.api.child import Child
 from workflows.api.kinds import CONTROL_PLANE
@@ -106,6 +106,7 @@ async def prepare(
         unfinished=[report.entry(child) for child in children if statuses.is_unfinished(child, inventory)],
         without_id=[report.without_id(child) for child in children if statuses.lacks_id(child, inventory)],
         failed=failed,
+        namespaces=tuple(await namespaces.renew_records(cluster, dry_run=dry_run)),
     )
 
 
