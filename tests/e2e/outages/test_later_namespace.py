@@ -232,11 +232,3 @@ async def test_upgrade_records_live_orders_and_limits_what_the_previous_release_
             assert await it.has_data()
             await deleted(it.database, it.vhost, *it.team.orders)
             assert await it.leases() == []
-
-
-async def test_retained_vhost_returns_to_its_namespace_through_another_plane_of_the_broker(real_stack):
-    async with bus_of(real_stack) as first, bus_of(real_stack) as second:
-        vhost = await first.ready(deletionPolicy="Retain")
-        await vhost.send("kept")
-        await deleted(vhost)
-        assert await (await second.ready(vhost.name)).receive() == "kept"

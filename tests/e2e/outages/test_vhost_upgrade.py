@@ -52,7 +52,9 @@ async def test_vhosts_keep_their_users_messages_and_owner_through_an_upgrade_and
         assert [each["ready"] for each in await asyncio.gather(edited.resync(), owner.resync())] == [True, True]
         assert [await topology_of(order) for order in (edited, owner)] == before
         assert [await order.manage("/queues") for order in (edited, owner)] == [[], 401]
-        await (await retained.place()).is_ready()
+        await (await retained.place()).wait_for_message("VhostReady", "hand-over")
+        await CHECKOUT.run(real_stack, "hand-over", retained.namespace, f"--plane={bus.ground.namespace}/cp")
+        await retained.is_ready()
         assert (await retained.receive(), await has_owner_tag(retained)) == ("retained by 0.7.0", True)
         await retain(owner)
 
