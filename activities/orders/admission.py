@@ -140,7 +140,7 @@ class AdmissionReader:
         kind = self._kinds[ref.kind]
         if not kind.delivers_secret and (order.was_ready or not kind.identity.fixed_children):
             return ""
-        return await self._namespaces.uid(order_cluster, ref.namespace, order.uid)
+        return await self._namespaces.uid(order_cluster, ref, order.uid)
 
     def _apply_gates(self, ref: OrderRef, admission: AdmissionResult, lockouts: list[Lockout]) -> AdmissionResult:
         """Runs the gates, and sets `refused` for the first that fails."""

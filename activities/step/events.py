@@ -9,6 +9,7 @@ from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Object
 from activities.step.context import StepContext
 from workflows.api.kinds import EVENT
+from workflows.reconcile.observed import fingerprint
 from workflows.reconcile.times import rfc3339
 
 _log = logging.getLogger(__name__)
@@ -23,8 +24,10 @@ async def record_event(ctx: StepContext, about: Object, reason: str, message: st
         return False
     order = ctx.inputs.order
     now = rfc3339(datetime.now(UTC))
+    # The uid alone does not identify the order, because the administrator of a target cluster can copy it.
+    identity = fingerprint(f"{ctx.inputs.ref.workflow_id} {order.uid}".encode())[:32]
     body = {
-        "metadata": {"name": f"{order.uid}.{order.generation}.{reason.lower()}", "namespace": about["namespace"]},
+        "metadata": {"name": f"{identity}.{order.generation}.{reason.lower()}", "namespace": about["namespace"]},
         "involvedObject": about,
         "type": "Normal",
         "reason": reason,

@@ -7,6 +7,7 @@ import re
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import ClusterReader, Object
 from workflows.api.kinds import NAMESPACE, Kind
+from workflows.reconcile.order import OrderRef
 from workflows.reconcile.origin import NamespaceIdentity
 from workflows.reconcile.times import parse_rfc3339
 
@@ -59,15 +60,17 @@ class NamespaceUidCache:
     """Caches the uid of each order's namespace. An order never moves, so one read is enough."""
 
     def __init__(self) -> None:
-        self._uids: dict[str, str] = {}
+        self._uids: dict[tuple[str, str, str], str] = {}
 
-    async def uid(self, cluster: ClusterReader, name: str, order: str) -> str:
-        """The namespace's uid, cached under the order's uid. Empty if the namespace cannot be read."""
-        if order not in self._uids:
-            namespace = await identify(cluster, name)
+    async def uid(self, cluster: ClusterReader, ref: OrderRef, order_uid: str) -> str:
+        """Returns the uid of the order's namespace. It is empty if the namespace cannot be read."""
+        # The order's uid alone is no key, because the administrator of a target cluster can copy it.
+        key = (ref.cluster, ref.namespace, order_uid)
+        if key not in self._uids:
+            namespace = await identify(cluster, ref.namespace)
             if not namespace.uid:
                 return ""
             if len(self._uids) >= _MOST:
                 self._uids.clear()
-            self._uids[order] = namespace.uid
-        return self._uids[order]
+            self._uids[key] = namespace.uid
+        return self._uids[key]
