@@ -12,6 +12,7 @@ from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
 from activities.orders.cluster_names import ClusterNames
 from activities.orders.parsing import parse_order, with_rotation
+from activities.orders.status import used_status
 from activities.projection.prefix import ChildPrefix
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane, ControlPlaneRef, parse_plane_for_namespace
@@ -71,7 +72,7 @@ class OrderValidator:
 
     def _observed(self, ref: OrderRef, validated: ValidatedOrder) -> ObservedOrder:
         kind = self._kinds[ref.kind]
-        body = {**validated.body, "kind": kind.name}
+        body = {**validated.body, "kind": kind.name, "status": used_status(kind, validated.body.get("status") or {})}
         order = with_rotation(parse_order(body, kind.finalizer, self._check_every), kind, body)
         return order.model_copy(update={"invalid": validated.message})
 
