@@ -5,20 +5,22 @@ from __future__ import annotations
 import asyncio
 import logging
 import traceback
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 
 from temporalio import activity
 
-from activities.clients.errors import ClusterError, NotServed, StepError
-from activities.clients.kube.cluster import Cluster
+from activities.clients.errors import ClusterError, NamespaceGone, NotServed, StepError
+from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from activities.lockout.passes import LockoutPassRunner
 from activities.orders.cluster_names import ClusterNames
 from activities.orders.planes import plane_of_tenant
+from activities.orders.status import used_status
 from activities.projection.errors import StepObsolete
 from activities.step.errors import as_application_errors
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import PAUSED, ControlPlane, is_paused
 from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.api.lockout import (
     INTACT,
@@ -37,12 +39,14 @@ from workflows.lockout import contract, decide
 from workflows.lockout.contract import LeaseRef, NextPass
 from workflows.lockout.decide import Tenant, TenantOrder
 from workflows.reconcile import gates
+from workflows.reconcile.concurrency import run_concurrently
 from workflows.reconcile.order import OrderRef, plane_of
 
 _log = logging.getLogger(__name__)
 
 _TARGET_SECONDS = 3.0
-"""The time for reading the orders on a target cluster. One that does not respond must not delay the lockout."""
+_MANAGEMENT_SECONDS = 15.0
+"""The time for reading the orders. Neither a slow cluster nor a tenant's many orders may delay the lockout."""
 
 
 class LockoutEnforcer:
@@ -135,22 +139,18 @@ class LockoutEnforcer:
         ]
 
     async def _read_tenant(self, lockout: Lockout, planes: list[ControlPlane]) -> Tenant:
-        """Reads the namespace's orders. A failure of a target cluster is part of the result, and is not raised."""
-        if not lockout.cluster:
-            return await self._read_orders(lockout, planes)
+        """Reads the namespace's orders. A failure is part of the result, because a pass does not need them."""
         try:
-            async with asyncio.timeout(_TARGET_SECONDS):
+            async with asyncio.timeout(_TARGET_SECONDS if lockout.cluster else _MANAGEMENT_SECONDS):
                 return await self._read_orders(lockout, planes)
         except UnregisteredCluster:
             # No cluster is registered under this name, so there are no orders to report.
             return Tenant()
         except TimeoutError:
-            return Tenant(read_error=f"cluster {lockout.cluster} did not respond")
+            cluster = f"cluster {lockout.cluster}" if lockout.cluster else "the management cluster"
+            return Tenant(read_error=f"{cluster} did not respond in time")
         except (ClusterError, BadKubeconfig) as error:
             return Tenant(read_error=str(error))
-        except (KeyError, TypeError, ValueError, AttributeError):
-            # Tolerate malformed responses, because the tenant may control the target cluster's API server.
-            return Tenant(read_error=f"the responses of cluster {lockout.cluster} cannot be read")
 
     async def _read_orders(self, lockout: Lockout, planes: list[ControlPlane]) -> Tenant:
         order_cluster = await self._clusters.get(lockout.cluster)
@@ -158,7 +158,7 @@ class LockoutEnforcer:
         kinds = [kind for kind in self._registry if kind.plane and kind.resource != CONTROL_PLANE]
         if lockout.cluster:
             kinds = [kind for kind in kinds if kind.on_targets]
-        orders_by_kind = await asyncio.gather(*(_orders_of(order_cluster, kind, lockout, by_key) for kind in kinds))
+        orders_by_kind = await run_concurrently(*(_orders_of(order_cluster, kind, lockout, by_key) for kind in kinds))
         return Tenant(tuple(order for orders in orders_by_kind for order in orders))
 
     async def _annotate(self, lockout: Lockout, annotations: dict[str, str]) -> None:
@@ -170,23 +170,26 @@ async def _orders_of(
     order_cluster: Cluster, kind: OrderKind, lockout: Lockout, planes: dict[str, ControlPlane]
 ) -> list[TenantOrder]:
     """Returns the orders of one kind in the locked-out namespace that name one of these planes."""
-    try:
-        listed = await order_cluster.list(kind.resource, lockout.namespace)
-    except NotServed:
-        return []
     orders = []
-    for raw in listed["items"]:
-        meta = Meta.model_validate(raw["metadata"])
-        ref = OrderRef(kind=kind.name, cluster=lockout.cluster, namespace=lockout.namespace, name=meta.name)
-        plane = planes.get("/".join(plane_of(raw)))
-        # Also skip an order whose name is too long, because such an order is never provisioned.
-        if plane is None or meta.deletion_timestamp or gates.check_order_name(ref):
-            continue
-        parsed = parse_conditions(raw.get("status") or {})
-        orders.append(
-            TenantOrder(kind, ref, plane, meta, raw["spec"], parsed, had_role=bool(granted_assignments([raw])))
-        )
+    with suppress(NotServed, NamespaceGone):
+        async for page in order_cluster.pages(kind.resource, lockout.namespace):
+            for raw in page["items"]:
+                plane = planes.get("/".join(plane_of(raw)))
+                if plane is not None and (order := _tenant_order(kind, lockout, plane, raw)):
+                    orders.append(order)
     return orders
+
+
+def _tenant_order(kind: OrderKind, lockout: Lockout, plane: ControlPlane, raw: Object) -> TenantOrder | None:
+    """Returns the parts of an order that a lockout uses. None if it is deleted, or is never provisioned."""
+    meta = Meta.model_validate(raw["metadata"])
+    ref = OrderRef(kind=kind.name, cluster=lockout.cluster, namespace=lockout.namespace, name=meta.name)
+    if meta.deletion_timestamp or gates.check_order_name(ref):
+        return None
+    paused = {PAUSED: "true"} if is_paused(meta.annotations) else {}
+    lean = Meta(**meta.model_dump(include={"name", "uid", "generation", "creation_timestamp"}), annotations=paused)
+    conditions = parse_conditions(used_status(kind, raw.get("status") or {}))
+    return TenantOrder(kind, ref, plane, lean, raw["spec"], conditions, had_role=bool(granted_assignments([raw])))
 
 
 def _log_progress(lockout: Lockout, report: LockoutReport) -> None:

@@ -13,10 +13,10 @@ request that it answers, so the report on an earlier request never counts.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, Self
+from typing import Any, Self, TypeVar
 
 from pydantic import AwareDatetime, Field, ValidationError
 
@@ -39,8 +39,11 @@ WHOLE_ORDER = "the order"
 
 _REQUESTED = {"plane_namespace", "namespace", "cluster", "undo", "disable_projects", "since", "requested"}
 _LISTED = 200
+_LISTED_BYTES = 96 * 1024
+"""The report shares the 256 KiB that an object's annotations may have with the worker's other records."""
 _LONGEST_MESSAGE = 500
-"""With `_LISTED`, this keeps a report below the 256 KiB that an object's annotations may have."""
+
+_Item = TypeVar("_Item")
 
 
 class AccessEntry(Model):
@@ -99,12 +102,19 @@ class LockoutReport(Model):
         return self.model_dump_json(by_alias=True, exclude_defaults=True)
 
     def listing(self, accesses: Sequence[AccessEntry]) -> Self:
-        """Returns the report with these entries. If there are too many, those that are done are omitted first."""
-        ranked = sorted(accesses, key=lambda access: (access.done, access.final, access.order, access.what))
-        listed = [
+        """Returns the report with these entries. If there are too many, those that are done are omitted first.
+
+        Entries about whole orders are omitted before the others, because a tenant can create any number of orders.
+        """
+        ranked = sorted(
+            accesses,
+            key=lambda access: (access.done, access.what == WHOLE_ORDER, access.final, access.order, access.what),
+        )
+        shortened = (
             access.model_copy(update={"message": truncate_report_message(access.message)})
             for access in ranked[:_LISTED]
-        ]
+        )
+        listed = take_within(_LISTED_BYTES, shortened, lambda access: access.model_dump_json(exclude_defaults=True))
         return self.model_copy(update={"accesses": tuple(listed), "omitted": len(ranked) - len(listed)})
 
 
@@ -241,6 +251,17 @@ def spec_version(uid: str, generation: int) -> str:
 def project_entry(access: AccessEntry) -> str:
     """Returns the entry of `Lockout.projects` for a project that the lockout disables."""
     return f"{access.order.replace(' ', '/')}/{access.project_id}"
+
+
+def take_within(limit: int, items: Iterable[_Item], text_of: Callable[[_Item], str]) -> list[_Item]:
+    """Returns the first items whose texts, each with a separator, have at most `limit` bytes in total."""
+    taken = []
+    for item in items:
+        limit -= len(text_of(item).encode()) + 1
+        if limit < 0:
+            break
+        taken.append(item)
+    return taken
 
 
 def truncate_report_message(message: str) -> str:

@@ -12,7 +12,8 @@ reconciled again, and replace their revoked credentials as they would replace lo
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -25,6 +26,7 @@ from workflows.api.lockout import (
     LockoutReport,
     project_entry,
     spec_version,
+    take_within,
 )
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind
@@ -50,8 +52,9 @@ _NOT_ALLOWED = "NotAllowed"
 """The suffix of the reasons which report that a ControlPlane does not allow something, such as a Keystone role."""
 _ALL_KINDS = "all kinds"
 _ORDERS = "the orders"
-_MOST_RECORDED = 1000
-"""The most orders that one annotation lists, which bounds the size of the Lease."""
+_MOST_RECORDED_BYTES = 48 * 1024
+"""The limit for each list of orders on the Lease. It is enough for about a thousand."""
+_RECORDABLE = re.compile("[!-~]{1,200}")
 _MOST_PROJECTS = 300
 
 
@@ -173,7 +176,7 @@ def complete_paused_orders(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
     if lockout.undo:
         return lockout.intact
     versions = sorted(order.version for order in tenant.orders if order.paused and order.is_provisioned)
-    return frozenset([*lockout.intact, *versions][:_MOST_RECORDED])
+    return _recorded([*sorted(lockout.intact), *versions])
 
 
 def preexisting_faults(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
@@ -187,7 +190,12 @@ def preexisting_faults(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
     faults = sorted(
         order.fault_key for order in tenant.orders if not order.is_provisioned and not order.reports_lockout
     )
-    return frozenset(faults[:_MOST_RECORDED])
+    return _recorded(faults)
+
+
+def _recorded(entries: Iterable[str]) -> frozenset[str]:
+    """Returns the entries that fit on the Lease. A tenant chooses their text, and must not make that write fail."""
+    return frozenset(take_within(_MOST_RECORDED_BYTES, filter(_RECORDABLE.fullmatch, dict.fromkeys(entries)), str))
 
 
 def disabled_projects(lockout: Lockout, accesses: Sequence[AccessEntry]) -> frozenset[str]:
@@ -285,7 +293,18 @@ def _orders_not_yet_stopped(tenant: Tenant, report: LockoutReport, now: datetime
         # Ignore orders that were created during this phase, because they never run a step.
         silent = [order for order in silent if not order.is_created_after(report.entered)]
     message = f"the order has not reported {ACCESS_REVOKED} yet, so a reconciliation in progress may still make changes"
-    return [AccessEntry(order=order.title, what=WHOLE_ORDER, final=is_late, message=message) for order in silent]
+    # The administrator of a target cluster decides what its orders report, so their silence is no failure there. If a
+    # step does write late, the event of its child causes another pass.
+    return [
+        AccessEntry(
+            order=order.title,
+            what=WHOLE_ORDER,
+            done=is_late and bool(order.ref.cluster),
+            final=is_late and not order.ref.cluster,
+            message=message,
+        )
+        for order in silent
+    ]
 
 
 def _projects_without_child(lockout: Lockout, accesses: Sequence[AccessEntry]) -> list[AccessEntry]:
