@@ -106,7 +106,7 @@ class AdmissionReader:
     async def read_with_gates(self, ref: OrderRef) -> OrderReadResult:
         """Reads the order. Unless it is deleted, also reads its plane and lockouts, and runs the gates."""
         admission, raw, order_cluster = await self._read_order(ref)
-        if order_cluster is None or admission.state is LifecycleState.DELETING:
+        if raw is None or order_cluster is None or admission.state is LifecycleState.DELETING:
             return OrderReadResult(admission, raw, order_cluster)
         kind = self._kinds[ref.kind]
         order = admission.order
@@ -117,13 +117,16 @@ class AdmissionReader:
             # Skip these reads if the namespace is not assigned. Such an order is frozen, and must
             # not cause more requests.
             lockouts: list[Lockout] = []
-            if kind.check_assignment(ref, order.plane_key, admission.plane) is None:
+            plane = admission.plane
+            if kind.check_assignment(ref, order.plane_key, plane) is None:
                 reads: list[Any] = await run_concurrently(
-                    self._lockouts.read(ref, admission.plane), self._namespace_uid(ref, order, order_cluster)
+                    self._lockouts.read(ref, plane),
+                    self._namespace_uid(ref, order, order_cluster),
+                    self._validator.confirm_plane(ref, raw, order, plane),
                 )
-                lockouts, namespace_uid = reads
+                lockouts, namespace_uid, order = reads
                 order = order.model_copy(update={"namespace_uid": namespace_uid})
-                plane = await self._validator.plane_for(ref, order, admission.plane)
+                plane = await self._validator.plane_for(ref, order, plane)
                 admission = admission.model_copy(update={"order": order, "plane": plane})
         except ClusterError as error:
             if will_be_retried(error):

@@ -19,9 +19,9 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
+from activities.orders.status import has_run_steps
 from activities.projection.prefix import ChildPrefix, PrefixOwner
 from workflows.api.kinds import LEASE
-from workflows.api.requests import LAST_RESYNC
 from workflows.declaration.kind import DeclaredKinds
 from workflows.reconcile import origin
 from workflows.reconcile.order import holder_of
@@ -31,8 +31,6 @@ from workflows.reconcile.payloads import ObservedOrder, StepInput
 _log = logging.getLogger(__name__)
 
 _MOST_CACHED = 50_000
-_NO_EVIDENCE = ("conditions", "observedGeneration", LAST_RESYNC)
-"""The status fields that an order can have although none of its steps has run."""
 
 
 class OriginCheck(NamedTuple):
@@ -157,8 +155,3 @@ def _has_provisioned(order: ObservedOrder, children: Origin) -> bool:
     if children.order_uid or children.namespace_uid or children.rejected_uid:
         return children.order_uid == order.uid
     return has_run_steps(order)
-
-
-def has_run_steps(order: ObservedOrder) -> bool:
-    """True if the status reports resources. That of an order that was always frozen does not."""
-    return order.was_ready or any(value for key, value in order.status.items() if key not in _NO_EVIDENCE)

@@ -9,12 +9,15 @@ from __future__ import annotations
 import json
 
 from activities.clients.kube.cluster import Object
+from workflows.api.requests import LAST_RESYNC
 from workflows.declaration.kind import OrderKind
 from workflows.reconcile.conditions import READY
 from workflows.reconcile.naming import truncate_to_bytes
+from workflows.reconcile.payloads import ObservedOrder
 
 FOREIGN = {"type": "c5c3.io/foreign-conditions", "status": "Unknown"}
 
+_WRITTEN_BY_WORKFLOWS = ("conditions", "observedGeneration", LAST_RESYNC)
 _LONGEST_TEXTS = {"status": 16, "reason": 128, "message": 4096}
 _MOST_FIELD_BYTES = 32 * 1024
 """The limit for all fields beside the conditions. The largest that the operator writes is a project's `quotas`."""
@@ -39,6 +42,11 @@ def with_foreign_conditions(kind: OrderKind, patch: Object, live: Object) -> Obj
     position = conditions.index(FOREIGN)
     conditions[position : position + 1] = [condition for condition in stored if not is_own(kind, condition)]
     return {**patch, "conditions": conditions}
+
+
+def has_run_steps(order: ObservedOrder) -> bool:
+    """True if the status reports resources. An order that was always frozen has only what the workflow writes."""
+    return order.was_ready or any(value for field, value in order.status.items() if field not in _WRITTEN_BY_WORKFLOWS)
 
 
 def is_own(kind: OrderKind, condition: Object) -> bool:

@@ -1,6 +1,7 @@
 """Validates and parses an order, and reads what `workflows.api.validation` needs to know about its past.
 
-A valid order that is Ready, or was never edited, causes no request here until it is deleted on a target cluster.
+An order belongs to the ControlPlane that its children and claims record. A tenant can name another one by editing the
+order on its own cluster, or on any cluster by removing the finalizer and creating the order again.
 """
 
 from __future__ import annotations
@@ -12,12 +13,12 @@ from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
 from activities.orders.cluster_names import ClusterNames
 from activities.orders.parsing import parse_order, with_rotation
-from activities.orders.status import used_status
+from activities.orders.status import has_run_steps, used_status
 from activities.projection.prefix import ChildPrefix
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane, ControlPlaneRef, parse_plane_for_namespace
 from workflows.api.kinds import CONTROL_PLANE, LEASE, SECRET, Kind
-from workflows.api.validation.order import ValidatedOrder, validate_order
+from workflows.api.validation.order import ValidatedOrder, is_addressable, validate_order
 from workflows.children.declared import ChildLocation
 from workflows.declaration.kind import DeclaredKinds
 from workflows.declaration.owners import order_labels
@@ -39,7 +40,7 @@ class OrderValidator:
         self._cluster_names = cluster_names
         self._check_every = check_every
 
-    async def parse(self, ref: OrderRef, raw: Object) -> ObservedOrder:
+    async def parse(self, ref: OrderRef, raw: Object, *, may_have_moved: bool = False) -> ObservedOrder:
         kind = self._kinds[ref.kind]
         validate = partial(validate_order, kind.spec, raw, on_target=bool(ref.cluster))
         validated = validate()
@@ -48,7 +49,8 @@ class OrderValidator:
             # Such an order has no children, and its name cannot be part of a label selector.
             return order
 
-        if _may_have_moved(ref, order) and (original := await self._original_plane(ref, order)):
+        may_have_moved = may_have_moved or _shows_signs_of_a_move(ref, order)
+        if may_have_moved and (original := await self._original_plane(ref, order)):
             validate = partial(validate, original_plane=original)
             validated = validate()
             order = self._observed(ref, validated)
@@ -70,6 +72,20 @@ class OrderValidator:
             return plane
         return strict
 
+    async def confirm_plane(
+        self, ref: OrderRef, raw: Object, order: ObservedOrder, plane: ControlPlane | None
+    ) -> ObservedOrder:
+        """Returns the order as invalid if its children belong to another ControlPlane beside the one that it names."""
+        if plane is None or ref.kind == CONTROL_PLANE.kind or order.invalid or _is_plane_confirmed(ref, order):
+            return order
+        planes = await self._clusters.management.list(CONTROL_PLANE, plane.namespace, metadata_only=True)
+        if len(planes["items"]) < 2:
+            return order
+        claims = {lease["metadata"]["name"] for lease in await self._held_leases(ref, order, plane.namespace)}
+        if self._kinds[ref.kind].identity.claim(ref, order, plane) in claims:
+            return order
+        return await self.parse(ref, raw, may_have_moved=True)
+
     def _observed(self, ref: OrderRef, validated: ValidatedOrder) -> ObservedOrder:
         kind = self._kinds[ref.kind]
         body = {**validated.body, "kind": kind.name, "status": used_status(kind, validated.body.get("status") or {})}
@@ -79,11 +95,15 @@ class OrderValidator:
     async def _original_plane(self, ref: OrderRef, order: ObservedOrder) -> ControlPlaneRef | None:
         """Returns the ControlPlane that has provisioned the order, if the spec names another one.
 
-        The name of a claim is derived from its ControlPlane, and a K-ORC child names that ControlPlane's admin
-        credential. So this reveals no ControlPlane that the order has not used.
+        The name of a claim is derived from its ControlPlane, and a child names something of that ControlPlane, such as
+        its admin credential. So this reveals no ControlPlane that the order has not used.
         """
+        kind = self._kinds[ref.kind]
+        if kind.resource == CONTROL_PLANE or not is_addressable(order.plane_namespace, ref.name):
+            return None
         management = self._clusters.management
-        leases = await self._held_leases(ref, order, None)
+        # On the management cluster, no edit can change the namespace, so the children elsewhere are another order's.
+        leases = await self._held_leases(ref, order, None if ref.cluster else order.plane_namespace)
         claims = {(lease["metadata"]["namespace"], lease["metadata"]["name"]) for lease in leases}
         planes = [
             parse_plane_for_namespace(raw, ref.namespace, ref.cluster)
@@ -92,12 +112,11 @@ class OrderValidator:
         ]
         if all(plane.key == order.plane_key for plane in planes):
             return None
-        kind = self._kinds[ref.kind]
         used = [
             plane for plane in planes if (plane.namespace, kind.identity.claim(ref, _on(plane, order), plane)) in claims
         ]
         # No claim matches if the resource's name was edited too, or if the order was taken over from CobaltCore.
-        used = used or [plane for plane in planes if await self._uses_credential(ref, order, plane)]
+        used = used or [plane for plane in planes if await self._has_children_of(plane, ref, order)]
         if not used or any(plane.key == order.plane_key for plane in used):
             return None
         original = used[-1]
@@ -108,9 +127,9 @@ class OrderValidator:
                 return None
         return ControlPlaneRef(name=original.metadata.name, namespace=original.namespace)
 
-    async def _uses_credential(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane) -> bool:
-        children = await self._children(ref, _on(plane, order))
-        return any(child.spec.get("cloudCredentialsRef") == plane.managed_cred_ref for child in children)
+    async def _has_children_of(self, plane: ControlPlane, ref: OrderRef, order: ObservedOrder) -> bool:
+        records_plane = self._kinds[ref.kind].identity.records_plane
+        return any(records_plane(child, plane) for child in await self._children(ref, _on(plane, order)))
 
     async def _children(self, ref: OrderRef, order: ObservedOrder) -> list[Child]:
         """Returns the order's children in its ControlPlane's namespace, under any name of its cluster."""
@@ -156,12 +175,17 @@ def _on(plane: ControlPlane, order: ObservedOrder) -> ObservedOrder:
     return order.model_copy(update={"plane_key": plane.key})
 
 
-def _may_have_moved(ref: OrderRef, order: ObservedOrder) -> bool:
-    """True if the order's `controlPlaneRef` may have been edited since it was provisioned.
+def _is_plane_confirmed(ref: OrderRef, order: ObservedOrder) -> bool:
+    """True if a step has succeeded on the management cluster, where tenants can edit neither reference nor status."""
+    return not ref.cluster and has_run_steps(order)
 
-    A tenant can forge the signs of an edit. That only orphans the order's own children, like removing its finalizer.
-    A deleted order is always checked, because its teardown removes the children by which `revoke` finds the access.
+
+def _shows_signs_of_a_move(ref: OrderRef, order: ObservedOrder) -> bool:
+    """True if the order is checked even if the ControlPlane that it names is missing, or does not allow it.
+
+    A tenant can hide the signs of an edit. That only orphans the order's own children, like removing its finalizer.
+    A deleted order is checked, because its teardown removes the children by which `revoke` finds the access.
     """
-    if not ref.cluster or not order.finalized:
+    if not order.finalized or _is_plane_confirmed(ref, order):
         return False
-    return bool(order.deleted) or (order.generation > 1 and not order.was_ready)
+    return bool(order.deleted) or (bool(ref.cluster) and order.generation > 1 and not order.was_ready)

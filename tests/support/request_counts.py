@@ -15,14 +15,14 @@ class Requests(NamedTuple):
 
 
 EXPECTED = {
-    "KeystoneProject": Requests(19, 6, 19),
-    "KeystoneUser": Requests(34, 14, 27),
-    "KeystoneRoleAssignment": Requests(27, 13, 29),
-    "KeystoneApplicationCredential": Requests(45, 24, 47),
-    "KeystoneService": Requests(74, 24, 47),
-    "KeystoneCatalogEntry": Requests(44, 8, 21),
-    "MariaDBDatabase": Requests(47, 14, 64),
-    "RabbitMQVhost": Requests(44, 20, 43),
+    "KeystoneProject": Requests(20, 6, 19),
+    "KeystoneUser": Requests(35, 14, 27),
+    "KeystoneRoleAssignment": Requests(28, 13, 29),
+    "KeystoneApplicationCredential": Requests(46, 24, 47),
+    "KeystoneService": Requests(75, 24, 47),
+    "KeystoneCatalogEntry": Requests(45, 8, 21),
+    "MariaDBDatabase": Requests(48, 14, 64),
+    "RabbitMQVhost": Requests(45, 20, 43),
 }
-TEAM_UNTIL_READY = 148
+TEAM_UNTIL_READY = 154
 TEAM_UNTIL_DELETED = 147

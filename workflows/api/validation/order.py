@@ -7,7 +7,7 @@ needs them, and retains the order's data. Malformed parts of the status and the 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar
 
 from workflows.api.child import Child
@@ -56,12 +56,14 @@ class ValidatedOrder:
 
     has_legacy_value  the spec has a value that only an older CRD accepted. It is valid only if the children have it
     originals         the value to restore for each invalid field that is immutable. Empty if no child has shown it
+    is_recreated      the order was created with another ControlPlane than its children's, so no edit can be undone
     """
 
     body: dict[str, Any]
     violations: tuple[Violation, ...] = ()
     has_legacy_value: bool = False
     originals: Mapping[str, str] = field(default_factory=dict)
+    is_recreated: bool = False
 
     @property
     def has_invalid_immutable(self) -> bool:
@@ -76,6 +78,11 @@ class ValidatedOrder:
         advice = "Correct the order, or undo the edit that caused this."
         if values := [f"{path} to {value!r}" for path, value in self.originals.items() if value]:
             advice = f"Restore {' and '.join(values)}."
+        if self.is_recreated:
+            advice = (
+                "An earlier order with this name has left resources. To use them, create this order again and set"
+                f" {' and '.join(values)}. Otherwise, choose another metadata.name."
+            )
         return f"{problems}. The order is frozen (not reconciled). {advice}"
 
 
@@ -98,8 +105,20 @@ def validate_order(
     original_plane  the ControlPlane that has provisioned the order, if the spec names another one. It takes the place
                     of that one, so that a teardown finds the children
     """
-    if not issubclass(model, OrderSpec):
-        return ValidatedOrder(dict(body))
+    if issubclass(model, OrderSpec):
+        validated = _apply_rules(model, body, children, on_target=on_target)
+    else:
+        validated = ValidatedOrder(dict(body))
+    if original_plane is not None:
+        validated = _moved_back(validated, original_plane, on_target=on_target)
+    if validated.violations and "deletion_policy" in model.model_fields:
+        validated.body["spec"]["deletionPolicy"] = "Retain"
+    return validated
+
+
+def _apply_rules(
+    model: type[OrderSpec], body: Mapping[str, Any], children: Sequence[Child] | None, *, on_target: bool
+) -> ValidatedOrder:
     stored = body.stored if isinstance(body, OrderBody) else dict(body)
     findings = Findings(children, well_formed_status(stored.get("status")))
     meta = ORDER_METADATA.read(stored.get("metadata"), "metadata", Findings()) or {}
@@ -111,15 +130,22 @@ def validate_order(
         for path, recorded in model.immutable.items()
         if any(f"{path}.".startswith(f"{violation.path}.") for violation in findings.violations)
     }
-    if original_plane is not None:
-        findings.reject("spec.controlPlaneRef", "is immutable, but no longer names the order's ControlPlane")
-        spec["controlPlaneRef"] = original_plane.model_dump()
-        originals |= {f"spec.controlPlaneRef.{key}": value for key, value in spec["controlPlaneRef"].items()}
-    if findings.violations and "deletionPolicy" in model.rules.fields:
-        spec["deletionPolicy"] = "Retain"
     valid = OrderBody(metadata=meta, spec=spec, status=findings.status)
     valid.stored = stored
     return ValidatedOrder(valid, tuple(findings.violations), findings.has_legacy_value, originals)
+
+
+def _moved_back(order: ValidatedOrder, plane: ControlPlaneRef, *, on_target: bool) -> ValidatedOrder:
+    """Returns the order as an invalid one that names its original ControlPlane."""
+    reference = plane.model_dump()
+    violation = Violation("spec.controlPlaneRef", "is immutable, but no longer names the order's ControlPlane")
+    return replace(
+        order,
+        body={**order.body, "spec": {**order.body["spec"], "controlPlaneRef": reference}},
+        violations=(*order.violations, violation),
+        originals={**order.originals, **{f"spec.controlPlaneRef.{key}": value for key, value in reference.items()}},
+        is_recreated=not on_target or order.body["metadata"].get("generation") == 1,
+    )
 
 
 def _valid_spec(model: type[OrderSpec], raw: Any, order_name: str, findings: Findings) -> dict[str, Any]:
