@@ -115,6 +115,28 @@ async def _set_uid(order, uid):
     await until(order.live, lambda live: live["metadata"]["uid"] == uid)
 
 
+@asynccontextmanager
+async def namespace_uid(stage, name, uid):
+    """Within the block, a namespace on the target cluster has this UID. etcd has a namespace as protobuf."""
+    key = _encoded(f"/target/namespaces/{name}")
+
+    async def live_uid():
+        return (await kube.get(stage.stack, "target", "namespaces", None, name))["metadata"]["uid"]
+
+    async def replace(old, new):
+        (stored,) = (await _etcd(stage, "range", key=key))["kvs"]
+        value = b64decode(stored["value"]).replace(old.encode(), new.encode())
+        await _etcd(stage, "put", key=key, value=b64encode(value).decode())
+        await until(live_uid, new.__eq__)
+
+    original = await live_uid()
+    await replace(original, uid)
+    try:
+        yield
+    finally:
+        await replace(uid, original)
+
+
 async def _etcd(stage, method, **body):
     url = f"http://127.0.0.1:{stage.stack.ports['etcd']}/v3/kv/{method}"
     async with aiohttp.request("POST", url, json=body, raise_for_status=True) as response:
