@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from worker.cli.cluster.clients import CliClients, CommandLineSettings, describe_error, is_temporal_error, settings
 from worker.cli.output.errors import CommandError
-from worker.runtime.start import allow_deep_objects, importing
+from worker.runtime.start import importing
 from worker.settings import BadSettings
 from workflows.reconcile.order import OrderRef
 
@@ -52,7 +52,6 @@ def run(name: str, registry: DeclaredKinds | None, params: dict[str, Any]) -> An
     loaded = checked_settings(**{option: params.pop(option, None) for option in _SETTINGS})
     logging.basicConfig(level=logging.ERROR, format="%(message)s")
     logging.getLogger("worker.cli").setLevel(loaded.log_level.upper())
-    allow_deep_objects()
     with importing():
         function = pkgutil.resolve_name(f"worker.cli.{_FUNCTIONS[name]}")
 

@@ -17,11 +17,6 @@ from worker.runtime.release import version
 from worker.settings import BadSettings, S, describe, load
 
 
-def allow_deep_objects() -> None:
-    """Raises the recursion limit, so that an object nested 10,000 levels deep does not break its kind's watch."""
-    sys.setrecursionlimit(max(sys.getrecursionlimit(), 25_000))
-
-
 def configure(settings: type[S], argv: Sequence[str] | None, prog: str, purpose: str) -> S:
     """Returns the settings. Exits with 0 after --help or --version, 1 for bad settings, and 2 for other arguments."""
     parser = parser_for(prog, purpose, f"Settings (environment variables):\n{describe(settings)}")
@@ -46,7 +41,6 @@ class Parser(argparse.ArgumentParser):
 
 
 def parser_for(prog: str, purpose: str, epilog: str) -> argparse.ArgumentParser:
-    allow_deep_objects()
     parser = Parser(prog, usage="%(prog)s [OPTIONS]", description=purpose, epilog=epilog)
     parser.add_argument("--version", action="version", version=f"c5c3-orders {version()}", help="Show the version.")
     return parser

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import time
 from collections.abc import AsyncIterator, Sequence
@@ -15,6 +16,7 @@ from activities.clients.kube.cluster import Cluster
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import (
     ScriptedApiServer,
+    Watching,
     client,
     ended,
     gone,
@@ -216,11 +218,13 @@ async def test_event_of_five_mebibytes_is_received(rig: Rig) -> None:
 @clock.virtual
 async def test_deeply_nested_object_is_received(rig: Rig) -> None:
     """Any user can write such an object if a definition preserves unknown fields."""
-    nested: Object = {}
-    for _ in range(9_900):
-        nested = {"a": nested}
-    deep = {**order("deep", resourceVersion="101"), "spec": nested}
-    rig.server.watches.append(saying(("ADDED", deep), ("ADDED", order("flat", resourceVersion="102")), then=ended))
+    line = json.dumps({"type": "ADDED", "object": {**order("deep", resourceVersion="101"), "spec": "NESTED"}})
+
+    async def deep(watching: Watching) -> None:
+        await watching.response.write(line.replace('"NESTED"', '{"a":' * 9_900 + "{}" + "}" * 9_900).encode() + b"\n")
+        await watching.send("ADDED", order("flat", resourceVersion="102"))
+
+    rig.server.watches.append(deep)
     rig.stream()
     await until(lambda: len(rig.server.versions) == 2)
     assert rig.ledger.events == [("ADDED", "deep"), ("ADDED", "flat")]
