@@ -21,6 +21,8 @@ from worker.cli.doctor.orders import leftovers
 from worker.cli.revoke.plan import plan_revocation
 from workflows.api import kinds
 from workflows.api.lockout import LockoutPhase
+from workflows.api.openbao import ENGINE
+from workflows.keystone.provision.adoption import INTERIM
 from workflows.registry import REGISTRY
 
 story_test = in_memory(AuditedTenant)
@@ -66,16 +68,33 @@ async def test_plan_of_revoke_has_the_other_orders_and_names_the_kind(story, kin
 
 @story_test
 async def test_audit_reports_the_rest_and_nothing_false(story):
+    catalog = {"endpoints": [{"interface": "public", "url": "https://volumes.example.org"}]}
+    await story.admin.patch(
+        kinds.KEYSTONE_SERVICE, story.service.namespace, story.service.name, {"spec": {"catalog": catalog}}
+    )
+    await story.turns(20, 1)
     story.keystone.rows[story.keystone.id_of("Project", "billing")].fields["enabled"] = False
-    usual = await story.audit()
-    assert [finding.problem for finding in usual.findings] == [Problem.DISABLED]
+    story.keystone.rows[story.keystone.id_of("User", "one-user")].fields["name"] = f"{INTERIM}user"
+    usual = {finding.problem: finding for finding in (await story.audit()).findings}
+    assert usual.keys() == {Problem.DISABLED, Problem.RENAMED}
+    hidden = {kinds.KORC_PROJECT: Problem.DISABLED, kinds.KORC_USER: Problem.RENAMED}
     for kind in (*_RESOURCES, kinds.BROKER_PERMISSION, kinds.SECRET_STORE):
         with unlistable(kind):
             report = await story.audit()
-        found = [finding for finding in report.findings if finding.problem is not Problem.NOT_CHECKED]
-        assert found == ([] if kind == kinds.KORC_PROJECT else list(usual.findings)), kind
-        assert set(report.notes) <= set(usual.notes), kind
+        found = {finding for finding in report.findings if finding.problem is not Problem.NOT_CHECKED}
+        assert found == {finding for problem, finding in usual.items() if problem != hidden.get(kind)}, kind
+        assert Problem.NO_ORDER not in {note.problem for note in report.notes}, kind
         assert (report.complete, any(kind.kind in error for error in report.errors)) == (False, True), kind
+
+
+@story_test
+async def test_audit_takes_no_database_role_for_a_leftover_without_the_generators(story):
+    listed = story._listed_in_openbao
+    roles = {"data": {"keys": [f"order.{story.plane}.db-1a2b3c4d-database"]}}
+    story._listed_in_openbao = lambda path: roles if path == f"{ENGINE}/roles" else listed(path)
+    assert await story.problems() == [(Problem.LEFT_OVER, "")]
+    with unlistable(kinds.VAULT_DYNAMIC_SECRET):
+        assert [finding.problem for finding in (await story.audit()).findings] == [Problem.NOT_CHECKED]
 
 
 @story_test
