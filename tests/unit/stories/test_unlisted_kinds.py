@@ -18,6 +18,7 @@ from worker.cli.doctor.check import CheckState
 from worker.cli.doctor.installation import definitions
 from worker.cli.doctor.installation.management import check_crds
 from worker.cli.doctor.orders import leftovers
+from worker.cli.output.errors import CommandError
 from worker.cli.revoke.plan import plan_revocation
 from workflows.api import kinds
 from workflows.api.lockout import LockoutPhase
@@ -64,6 +65,12 @@ async def test_plan_of_revoke_has_the_other_orders_and_names_the_kind(story, kin
             story.world.clusters, REGISTRY, story.tenant, "", "", undo=False, disable_projects=True
         )
     assert (list(plan.unlisted), story.part("one", "user") in plan.orders) == ([kind], True)
+
+
+@story_test
+async def test_revoke_still_rejects_a_mistyped_namespace(story):
+    with unlistable(kinds.BROKER_VHOST), pytest.raises(CommandError, match=r"nothing was changed.*be listed: Vhost"):
+        await plan_revocation(story.world.clusters, REGISTRY, "typo", "", "", undo=False, disable_projects=False)
 
 
 @story_test

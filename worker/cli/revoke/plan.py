@@ -49,8 +49,8 @@ class RevokePlan:
 
     @property
     def applies(self) -> bool:
-        """True if the tenant's namespace has, had or may have access from these planes, not counting prefixes."""
-        return bool(self.recorded or self.orders or self.unlisted) or any(
+        """True if the tenant's namespace has or had access from these planes, not counting prefixes."""
+        return bool(self.recorded or self.orders) or any(
             _allows_namespace(plane, self.request) for plane in self.planes
         )
 
@@ -132,9 +132,13 @@ async def plan_revocation(
         if request.disable_projects and not undo and orders and KORC_PROJECT not in unlisted:
             projects = await read_projects(management, registry, plane_namespace, orders)
         all_plans.append(RevokePlan(request, before, beside, orders, projects, unlisted))
-    applying = [plan for plan in all_plans if plan.applies or plan.prefixes]
-    if not applying:
-        raise CommandError(_unknown_namespace_message(namespace, cluster, planes, lockouts))
+    if not any(plan.applies or plan.prefixes for plan in all_plans):
+        message = _unknown_namespace_message(namespace, cluster, planes, lockouts)
+        if hidden := sorted({kind.kind for plan in all_plans for kind in plan.unlisted}):
+            message += f" If the name is correct, try again once these kinds can be listed: {', '.join(hidden)}."
+        raise CommandError(message)
+    # A kind that cannot be listed may hide access from further planes.
+    applying = [plan for plan in all_plans if plan.applies or plan.prefixes or plan.unlisted]
     # If only a prefix matches, check that the namespace exists. Otherwise, revoking a mistyped name would report
     # success while the tenant keeps its access.
     if not any(plan.applies for plan in applying):
