@@ -42,3 +42,14 @@ async def test_only_later_steps_and_the_status_write_have_priority(serve, make_w
         scheduled = [event.activity_task_scheduled_event_attributes for event in await flow.events()]
     preferred = [each.activity_type.name for each in scheduled if each.priority.priority_key == FINISHING]
     assert preferred == [*later_steps, "report", *later_steps]
+
+
+async def test_steps_have_the_key_of_their_namespace_and_other_activities_inherit_that_of_the_run(serve):
+    world = FakeWorld("fairness-keys")
+    world.order(finalized=False)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.idle(1)
+        scheduled = [event.activity_task_scheduled_event_attributes for event in await flow.events()]
+    keys = {each.activity_type.name: each.priority.fairness_key for each in scheduled if each.activity_type.name}
+    assert (keys.pop("admit"), keys.pop("report"), set(keys.values())) == ("", "", {world.ref.namespace})
