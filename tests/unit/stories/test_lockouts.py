@@ -375,16 +375,17 @@ async def test_unresponsive_worker_and_a_failed_lockout_pass_are_reported(story,
     assert await command(story, timeout=20) == 1, "the report on the earlier request has counted"
     assert "no worker has responded" in capsys.readouterr().err
 
-    async def list_without_users(kind, *args, **options):
-        if kind == KORC_USER:
-            raise ClusterError("listing users", 403, "Forbidden", "not allowed")
+    async def list_without_claims(kind, *args, **options):
+        if kind == LEASE and "c5c3.io/keystoneuser-namespace" in options["labels"]:
+            raise ClusterError("listing leases", 403, "Forbidden", "not allowed")
         return await allowed(kind, *args, **options)
 
     allowed = story.admin.list
     waiting = asyncio.create_task(command(story, timeout=20, output="json"))
     await asyncio.sleep(1)
-    monkeypatch.setattr(story.admin, "list", list_without_users)
-    await one_pass(story)
+    with monkeypatch.context() as patch:
+        patch.setattr(story.admin, "list", list_without_claims)
+        await one_pass(story)
     assert await waiting == 1
     assert "not allowed" in json.loads(capsys.readouterr().out)["lockouts"][0]["trouble"]
     (check,) = await doctor.checks(story.admin)

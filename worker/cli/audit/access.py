@@ -35,8 +35,7 @@ def findings(
     actual_grants = {Grant.of(row) for row in state.grants}
     children = inventory.of_plane(plane)
     yield from _check_ordered_roles(children, actual_grants, inventory, state)
-    if inventory.has_all(kinds.KORC_USER):
-        yield from _check_ordered_credentials(children, inventory, state)
+    yield from _check_ordered_credentials(children, inventory, state)
     mistaken = _conflicting_inherited_grants(plane, inventory, actual_grants)
     yield from (_inherited_grant_finding(owned, grant, state) for grant, owned in mistaken.items())
     if inventory.has_all(kinds.KORC_ROLE_ASSIGNMENT):
