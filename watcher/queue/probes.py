@@ -61,7 +61,7 @@ class DependencyProbes:
         self._clusters = clusters
         self._enqueue = enqueue
         awaited = {dependency for kind in index.registry if kind.plane for dependency in kind.plane.awaits}
-        self._probed = [
+        self._probed: list[AwaitedDependency | Server] = [
             dependency
             for dependency in awaited
             if dependency is AwaitedDependency.OPENBAO or isinstance(dependency, Server)
