@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import aclosing
 
 from activities.clients.kube.cluster import ClusterReader, Object
 from workflows.api.kinds import CONTROL_PLANE, Kind
@@ -20,9 +21,16 @@ async def list_in_plane_namespaces(
 
     Objects elsewhere are left out, because a tenant can use any name and labels in its own namespace.
     """
-    found = (await management.list(kind, labels=labels, name=name))["items"]
-    trusted = {own_namespace}
-    if any(raw["metadata"]["namespace"] != own_namespace for raw in found):
-        planes = await management.list(CONTROL_PLANE, metadata_only=True)
-        trusted.update(plane["metadata"]["namespace"] for plane in planes["items"])
-    return [raw for raw in found if raw["metadata"]["namespace"] in trusted]
+    found: list[Object] = []
+    trusted: set[str] | None = None
+    # Filter each page, so that a tenant's objects cannot make the list too large.
+    async with aclosing(management.pages(kind, labels=labels, name=name)) as pages:
+        async for page in pages:
+            for raw in page["items"]:
+                namespace = raw["metadata"]["namespace"]
+                if namespace != own_namespace and trusted is None:
+                    planes = await management.list(CONTROL_PLANE, metadata_only=True)
+                    trusted = {plane["metadata"]["namespace"] for plane in planes["items"]}
+                if namespace == own_namespace or namespace in (trusted or ()):
+                    found.append(raw)
+    return found

@@ -15,6 +15,7 @@ from activities.clients.errors import ClusterError, ImplausibleResponse, ListToo
 from activities.clients.kube import bodies, connection, documents, lists, reads, responses
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.documents import MIB
+from activities.clients.kube.other_planes import list_in_plane_namespaces
 from activities.clients.kube.reads import SharedReads
 from activities.clients.kube.target import TargetCluster
 from activities.clients.kube.transport import Transport
@@ -275,6 +276,18 @@ async def test_unknown_fields_of_a_target_clusters_orders_count_toward_the_limit
     async with connected(behavior, "edge", TargetCluster) as (_, cluster):
         with pytest.raises(ListTooLarge):
             await cluster.list(KEYSTONE_PROJECT)
+
+
+@clock.virtual
+async def test_objects_in_a_tenants_namespace_do_not_count_toward_a_list_of_the_planes_objects(monkeypatch):
+    monkeypatch.setattr(lists, "MOST_COLLECTED_BYTES", MIB // 4)
+    secrets = paging(lambda number: secret(number, namespace="openstack" if number == 700 else "team"), 1000)
+
+    async def behavior(request):
+        return await (secrets if request.path.endswith("/secrets") else sending(page([])))(request)
+
+    async with connected(behavior) as (_, cluster):
+        assert await list_in_plane_namespaces(cluster, SECRET, "openstack") == [secret(700, namespace="openstack")]
 
 
 @clock.virtual
