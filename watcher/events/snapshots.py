@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import NamedTuple
 
+from activities.clients.kube import documents
 from activities.clients.kube.cluster import Object
 from watcher import changes
 from workflows.keystone.provision.adoption import KEYSTONE_ID
@@ -11,6 +13,9 @@ from workflows.reconcile.order import OrderRef
 
 Name = tuple[str, str]
 """Namespace and name of an object."""
+
+_ENTRY_BYTES = 1024
+_ORDER_BYTES = 4096
 
 
 class Snapshot(NamedTuple):
@@ -22,6 +27,7 @@ class Snapshot(NamedTuple):
     orders            the orders that it names
     our_marks         for an order that is not deleted, whether it has our finalizer, and whether it has conditions
     lacks_final_name  it is a K-ORC User or Service that has yet to get its real name
+    size              its `estimate_size`
     """
 
     facts: bytes
@@ -30,6 +36,7 @@ class Snapshot(NamedTuple):
     orders: frozenset[OrderRef]
     our_marks: tuple[bool, ...] = ()
     lacks_final_name: bool = False
+    size: int = 0
 
     @property
     def fingerprint_part(self) -> int:
@@ -47,6 +54,14 @@ class Snapshot(NamedTuple):
     def lost_our_marks(self, before: Snapshot) -> bool:
         """True if the order has lost our finalizer, or all its conditions, since the snapshot `before`."""
         return any(had and not has for had, has in zip(before.our_marks, self.our_marks, strict=False))
+
+
+def estimate_size(body: Object, orders: Collection[OrderRef], *, is_order: bool) -> int:
+    """Estimates the memory in which the watcher remembers an object that names these orders."""
+    if not is_order:
+        return _ENTRY_BYTES * (1 + len(orders))
+    reasons = list(changes.unmet_reasons(body))
+    return _ORDER_BYTES + documents.size_of([body.get("spec"), reasons]) + _ENTRY_BYTES // 2 * len(reasons)
 
 
 def is_routine(type_: str, body: Object, before: Snapshot | None, after: Snapshot | None) -> bool:

@@ -14,6 +14,7 @@ import time
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
+from activities.clients.kube import documents
 from activities.clients.kube.cluster import Object
 from watcher.index.orders import OrderIndex
 from watcher.queue.signals import Signaller, SignalNotAccepted
@@ -49,14 +50,15 @@ class LockoutListener:
         if is_first_page:
             self._present = set()
         for lease in items:
-            self._present.add(_key(lease))
-            self._record(_key(lease), Lockout.from_lease(lease))
+            self._record(_key(lease), self._read(lease))
+            if _key(lease) in self._known:
+                self._present.add(_key(lease))
         if is_last_page:
             for key in self._known.keys() - self._present:
                 self._record(key, None)
 
     def on_event(self, type_: str, body: Object) -> None:
-        self._record(_key(body), None if type_ == "DELETED" else Lockout.from_lease(body))
+        self._record(_key(body), None if type_ == "DELETED" else self._read(body))
 
     def children_changed(self, orders: Iterable[OrderRef]) -> None:
         places = set(map(_tenant_key, orders))
@@ -93,8 +95,19 @@ class LockoutListener:
                 async with asyncio.timeout(pause):
                     await self._changed.wait()
 
+    def _read(self, lease: Object) -> Lockout | None:
+        """Returns the parts of a lockout that are used here. None if it is invalid, or exceeds the `Capacity`."""
+        lockout = Lockout.from_lease(lease)
+        if lockout is None:
+            return None
+        lockout = lockout.model_copy(update={"intact": frozenset(), "unready": None, "projects": frozenset()})
+        key = _key(lease)
+        has_room = self._index.capacity.has_room("", key[0], _size_of(lockout), _size_of(self._known.get(key)))
+        return lockout if has_room else None
+
     def _record(self, key: _Key, lockout: Lockout | None) -> None:
         before = self._known.pop(key, None)
+        self._index.capacity.add("", key[0], _size_of(lockout) - _size_of(before))
         if lockout is None:
             self._due.pop(key, None)
             if before is not None:
@@ -148,6 +161,11 @@ def _tenant_key(subject: OrderRef | Lockout) -> tuple[str, bool]:
     The cluster's name is left out, because a cluster can be renamed or registered under two names.
     """
     return subject.namespace, bool(subject.cluster)
+
+
+def _size_of(lockout: Lockout | None) -> int:
+    # A model takes up to three times the memory of its plain values.
+    return 3 * documents.size_of(lockout) if lockout else 0
 
 
 def _key(lease: Object) -> _Key:
