@@ -260,7 +260,7 @@ PROVE = (
     ),
     Phase(
         "batches",
-        _files("prove", "tenants", "services", "databases", "many", "killed", "cold_start", "scale"),
+        _files("prove", "tenants", "services", "databases", "many", "killed", "cold_start", "scale", "memory_limits"),
         processes=2,
     ),
     Phase(
