@@ -27,6 +27,8 @@ from workflows.api.kinds import Kind
 from workflows.reconcile.poll_intervals import RECENT_SECONDS
 from workflows.reconcile.times import exponential_backoff
 
+_SLICE_OBJECTS = 25
+
 _log = logging.getLogger(__name__)
 
 
@@ -189,19 +191,14 @@ class Stream:
         is_last_page = False
         pages = self.cluster.pages(self.kind, self.namespace, size=self._page_size, **self._selection)
         while not is_last_page:
-            page = await self._next_page(pages)
-            version = page["metadata"].get("resourceVersion")
-            if not version:
-                text = "the list has no resourceVersion"
-                raise ClusterError(f"listing {self.kind.plural}", 0, "NoVersion", text)
-            is_last_page = not page["metadata"].get("continue")
-            if is_last_page:
-                self.served = True
-                self._on_served(True)
-                self.answered.set()
-                metrics.RELISTS.add(1, self._metric_labels)
-            with self.cluster.connection.bodies.processing():
-                self.listener.on_list_page(page["items"], is_first_page=is_first_page, is_last_page=is_last_page)
+            async with self.cluster.paging:
+                page = await self._next_page(pages)
+                version = page["metadata"].get("resourceVersion")
+                if not version:
+                    text = "the list has no resourceVersion"
+                    raise ClusterError(f"listing {self.kind.plural}", 0, "NoVersion", text)
+                is_last_page = not page["metadata"].get("continue")
+                await self._pass_page(page["items"], is_first_page=is_first_page, is_last_page=is_last_page)
             is_first_page = False
             # Release this page's memory before waiting for the next page.
             del page
@@ -209,10 +206,27 @@ class Stream:
         self._page_size = lists.PAGE_OBJECTS
         self._mark_fresh()
 
+    async def _pass_page(self, items: Sequence[Object], *, is_first_page: bool, is_last_page: bool) -> None:
+        """Passes a page in slices, because indexing all of it at once could block the other streams for seconds."""
+        bodies = self.cluster.connection.bodies
+        for start in range(0, len(items) or 1, _SLICE_OBJECTS):
+            if start:
+                await bodies.wait_for_turn()
+            end = start + _SLICE_OBJECTS
+            is_last = is_last_page and end >= len(items)
+            if is_last:
+                self.served = True
+                self._on_served(True)
+                self.answered.set()
+                metrics.RELISTS.add(1, self._metric_labels)
+            with bodies.processing():
+                self.listener.on_list_page(
+                    items[start:end], is_first_page=is_first_page and not start, is_last_page=is_last
+                )
+
     async def _next_page(self, pages: AsyncIterator[Object]) -> Object:
         try:
-            async with self.cluster.paging:
-                return await anext(pages)
+            return await anext(pages)
         except ClusterError as error:
             if error.reason == TimeoutError.__name__:
                 # The server may need that long for a page of large objects, so start the next list with a smaller one.

@@ -21,17 +21,17 @@ MOST_BYTES = 16 * MIB
 SHARED_BYTES = 16 * MIB
 EVENT_SECONDS = 30.0
 """The time from the first byte of a watch event to its last."""
+CPU_SHARE = 0.5
 
 _SMALL_BYTES = 64 * 1024
-_NOTICEABLE_SECONDS = 0.05
-_PAUSE_FACTOR = 2
+_BURST_SECONDS = 2.0
 _LINE_ENDS = re.compile(rb"\n\s*")
 
 
 class Bodies:
     """The bodies that are being read from one API server.
 
-    is_paced  after a body that was expensive to process, the next one waits, so that other clusters get the CPU
+    is_paced  processing them may take only `CPU_SHARE` of the time, apart from a short burst
     """
 
     def __init__(self, *, is_paced: bool) -> None:
@@ -45,7 +45,7 @@ class Bodies:
         with closing(_Buffer(self)) as buffer:
             while chunk := await content.read(_SMALL_BYTES):
                 await buffer.add(chunk)
-            await self._wait_for_pause()
+            await self._wait_for_share()
             return buffer.take()
 
     async def lines(self, content: aiohttp.StreamReader, seconds: float) -> AsyncGenerator[bytes]:
@@ -56,25 +56,28 @@ class Bodies:
                 *ends, rest = _LINE_ENDS.split(chunk)
                 for end in ends:
                     await buffer.add(end)
-                    await self._wait_for_pause()
+                    await self.wait_for_turn()
                     if buffer.data:
                         yield buffer.take()
-                    # Yield to the event loop, so that a burst of events does not starve other tasks.
-                    await asyncio.sleep(0)
                 await buffer.add(rest)
 
     @contextmanager
     def processing(self) -> Iterator[None]:
-        """Measures the CPU time of a block that processes a body, and starts a pause if it was long."""
+        """Charges the CPU time of a block that processes a body to the server."""
         started_at = time.thread_time()
         try:
             yield
         finally:
-            seconds = time.thread_time() - started_at
-            if self._is_paced and seconds > _NOTICEABLE_SECONDS:
-                self._paused_until = max(self._paused_until, time.monotonic()) + _PAUSE_FACTOR * seconds
+            if self._is_paced:
+                earned_at = max(self._paused_until, time.monotonic() - _BURST_SECONDS)
+                self._paused_until = earned_at + (time.thread_time() - started_at) / CPU_SHARE
 
-    async def _wait_for_pause(self) -> None:
+    async def wait_for_turn(self) -> None:
+        """Lets other tasks run, and waits while the server has used more than its share of the CPU."""
+        await asyncio.sleep(0)
+        await self._wait_for_share()
+
+    async def _wait_for_share(self) -> None:
         while (seconds := self._paused_until - time.monotonic()) > 0:  # noqa: ASYNC110
             await asyncio.sleep(seconds)
 

@@ -144,21 +144,42 @@ def test_order_whose_name_changes_at_every_event_does_not_grow(house):
     assert len(house.index._entries[ref(cluster="edge-1")].names) < 10
 
 
-@pytest.mark.parametrize("names", [0, 20_000])
-def test_leases_that_imitate_revocations_take_no_more_than_the_limit(house, names):
-    def lease(namespace, number):
-        now = "2026-01-01T00:00:00Z"
-        request = lockout.Lockout(plane_namespace=namespace, namespace=f"n{number}", since=now, requested=now)
-        annotations = {lockout.REQUEST: request.model_dump_json(), lockout.INTACT: " ".join(map(str, range(names)))}
-        return {"metadata": {"name": request.name, "namespace": namespace, "annotations": annotations}}
+def lease(namespace, number, names=0):
+    now = "2026-01-01T00:00:00Z"
+    request = lockout.Lockout(plane_namespace=namespace, namespace=f"n{number}", since=now, requested=now)
+    annotations = {lockout.REQUEST: request.model_dump_json(), lockout.INTACT: " ".join(map(str, range(names)))}
+    return {"metadata": {"name": request.name, "namespace": namespace, "annotations": annotations}}
 
+
+def test_leases_that_imitate_revocations_take_no_more_than_the_limit(house):
     listener = LockoutListener(Recorder(), house.index, WorkQueue(Recorder(), house.index))
     with keeping_less_than(LIMIT):
-        for number in range(5 if names else 500):
+        for number in range(500):
             listener.on_event("ADDED", lease("team-a", number))
     house.handler(KEYSTONE_PROJECT).on_event("ADDED", order("o", "n1"))
     listener.on_event("ADDED", lease("openstack", 1))
     assert listener.is_revoked(ref("o", "n1"))
+
+
+def test_lists_of_orders_in_a_revocations_lease_are_not_kept(house):
+    listener = LockoutListener(Recorder(), house.index, WorkQueue(Recorder(), house.index))
+    with keeping_less_than(LIMIT):
+        listener.on_event("ADDED", lease("openstack", 1, names=20_000))
+
+
+@clock.virtual
+async def test_other_tasks_run_while_a_page_is_indexed(house):
+    sizes = set()
+    async with misbehaving(by_request(lists=paging(lambda number: order("o", f"n{number}"), 100))) as server:
+        cluster = client(server.url)
+        stream = Stream(cluster, KEYSTONE_PROJECT, house.handler(KEYSTONE_PROJECT))
+        async with running(stream):
+            while not stream.answered.is_set():
+                sizes.add(len(house.index))
+                await asyncio.sleep(0)
+            assert len(house.cold) == 100
+        await cluster.close()
+    assert len(sizes) > 2
 
 
 @clock.virtual

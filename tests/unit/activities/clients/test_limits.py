@@ -314,6 +314,8 @@ async def test_list_of_quick_pages_without_an_end_occupies_only_its_clusters_sha
         failed, running = await asyncio.wait([asyncio.create_task(activity()) for _ in range(16)], timeout=5)
         assert len(running) == 4
         assert all("the cluster is slow" in str(task.exception()) for task in failed)
+        late, _ = await asyncio.wait([asyncio.create_task(activity())], timeout=slots.SLOW_SECONDS / 2)
+        assert "the cluster is slow" in str(late.pop().exception())
         for task in running:
             task.cancel()
 
@@ -338,7 +340,7 @@ async def test_unfinished_bodies_of_one_cluster_share_a_limit_that_does_not_dela
 @clock.virtual
 async def test_target_cluster_pauses_after_a_body_that_was_expensive_to_parse(name, pauses, monkeypatch):
     monkeypatch.setattr(bodies.time, "thread_time", itertools.count().__next__)
-    async with connected(sending(event(secret()) * 2), name) as (_, cluster):
+    async with connected(sending(event(secret()) * 3), name) as (_, cluster):
         began = asyncio.get_running_loop().time()
         await watched(cluster)
         assert (asyncio.get_running_loop().time() > began) == pauses
