@@ -143,8 +143,12 @@ def dense_project(number):
     return json.dumps({**project(number), "padding": "HERE"}).encode().replace(b'"HERE"', DENSE)
 
 
+def number_in(request):
+    return int(request.path.rpartition("/p")[2].removesuffix("/status"))
+
+
 async def dense_order(request):
-    return await sending(dense_project(int(request.path.removesuffix("/status").rpartition("/p")[2] or 0)))(request)
+    return await sending(dense_project(number_in(request)))(request)
 
 
 def with_orders(get):
@@ -191,24 +195,40 @@ WARNINGS = {
 }
 
 
-@pytest.mark.parametrize("behavior", BEHAVIORS)
-async def test_misbehaving_target_cluster(real_stack, place, behavior):
+@asynccontextmanager
+async def registered(stage, behavior):
+    """Registers a server as a target cluster. Afterward, it ends the runs of that cluster's orders."""
     name = unique("odd")
-    async with misbehaving(BEHAVIORS[behavior]()) as server:
+    async with misbehaving(behavior) as server:
         meta = {"name": name, "namespace": operator.CLUSTERS, "labels": REGISTRATION_LABEL}
-        secret = {
-            "apiVersion": "v1",
-            "kind": "Secret",
-            "metadata": meta,
-            "stringData": {"kubeconfig": server.kubeconfig},
-        }
-        await kube.apply(real_stack.stack, "management", [secret])
+        data = {"kubeconfig": server.kubeconfig}
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": meta, "stringData": data}
+        await kube.apply(stage.stack, "management", [secret])
         try:
-            await check_bystander_and_memory(real_stack, place, seconds=SECONDS, warning=WARNINGS.get(behavior, ""))
-            assert server.requests
+            yield server
         finally:
-            await real_stack.delete("management", "secrets", operator.CLUSTERS, name)
-            async for run in real_stack.temporal.list_workflows("ExecutionStatus = 'Running'"):
+            await stage.delete("management", "secrets", operator.CLUSTERS, name)
+            async for run in stage.temporal.list_workflows("ExecutionStatus = 'Running'"):
                 if run.id.endswith(f"@{name}"):
                     with suppress(RPCError):  # it has ended by itself
-                        await real_stack.temporal.get_workflow_handle(run.id).terminate()
+                        await stage.temporal.get_workflow_handle(run.id).terminate()
+
+
+@pytest.mark.parametrize("behavior", BEHAVIORS)
+async def test_misbehaving_target_cluster(real_stack, place, behavior):
+    async with registered(real_stack, BEHAVIORS[behavior]()) as server:
+        await check_bystander_and_memory(real_stack, place, seconds=SECONDS, warning=WARNINGS.get(behavior, ""))
+        assert server.requests
+
+
+async def test_worker_does_not_follow_the_redirect_of_a_write(real_stack):
+    async with misbehaving(sending({})) as other:
+
+        async def order(request):
+            if request.method == "GET":
+                return await sending(project(number_in(request)))(request)
+            return await sending(b"", 307, Location=f"{other.url}/chosen")(request)
+
+        async with registered(real_stack, with_orders(order)) as server:
+            await until(lambda: sum(request.method != "GET" for request in server.requests), lambda writes: writes > 10)
+        assert [request.method for request in other.requests] == []
