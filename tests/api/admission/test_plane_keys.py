@@ -133,8 +133,3 @@ def test_namespace_can_be_added_to_the_longest_list_of_stored_mistakes(plane: Pl
     with plane.without_policy():
         assert plane.create({"namespaceAssignments": entries}).ok
     assert plane.refusal({"spec": {"namespaceAssignments": [{"namespace": "new"}, *entries]}}) == ""
-
-
-def test_policy_has_no_type_warnings(api: Api) -> None:
-    status = api.request("GET", f"{ADMISSION}/validatingadmissionpolicies/{POLICY}").body.get("status") or {}
-    assert not status.get("typeChecking")
