@@ -132,7 +132,7 @@ async def test_padded_leases_that_imitate_revocations(real_stack, place):
 
 
 def project(number):
-    meta = {"name": f"p{number}", "namespace": f"n{number // 1000}", "uid": str(uuid.UUID(int=number)), "generation": 1}
+    meta = {"name": f"p{number}", "namespace": f"n{number // 50}", "uid": str(uuid.UUID(int=number)), "generation": 1}
     return {
         "metadata": {**meta, "resourceVersion": str(number + 1)},
         "spec": {"controlPlaneRef": {"name": CP.name, "namespace": CP.namespace}},
