@@ -34,7 +34,7 @@ async def examined(world: World) -> list[Check]:
 
 
 async def test_assign_edits_the_first_entry_of_a_namespace_and_keeps_unknown_plane_fields(world: World) -> None:
-    first = {"namespace": "books", "allowedRoles": ["member"], "later": {"field": 1}}
+    first = {"namespace": "books", "allowedRoles": ["member"], "retainProjects": True}
     before = await world.plane(namespaceAssignments=[ON_TARGET, first, {"namespace": "books"}], unknown={"a": "b"})
     (duplicates,) = [check for check in await examined(world) if "several entries for books;" in check.text]
     assert duplicates.remedy.endswith(f"plane assign {world.plane_ns}/cp books")
