@@ -79,7 +79,7 @@ async def test_doctor_skips_a_frozen_order_only_if_its_own_namespace_is_revoked(
 ) -> None:
     management = FakeApiServer()
     request = {"plane_namespace": "openstack", "namespace": "team-a", "since": START, "requested": START, **place}
-    await management.create(LEASE, Lockout.model_validate(request).lease())
+    await management.create(LEASE, Lockout(**request).lease())
     assert bool(await warnings(management, expiring_in(HOUR, FROZEN))) == is_reported
 
 
@@ -145,7 +145,7 @@ async def test_pause_warns_if_a_credential_can_expire(
     ],
 )
 def test_plane_edit_that_stops_rotations_says_that_credentials_expire(change: dict[str, object], note: str) -> None:
-    changes = (Change.model_validate({"namespace": "team-a", "message": "", **change}),)
+    changes = (Change(namespace="team-a", message="", **change),)
     (printed,) = assign._consequence_notes(
         assign.EditResult(plane="openstack/cp", changed=True, dry_run=False, changes=changes)
     )

@@ -59,6 +59,8 @@ def test_reason_that_a_tenant_causes_raises_the_stuck_order_alert_only_on_purpos
     # The alert's metric does not count deleted orders.
     of_deleted_orders = {"Deleting", "SecretInUse", *(reference.blocked_reason for reference in REGISTRY.references)}
     assert caused_by_tenants() - of_deleted_orders - exempt_from_stuck_alert() == {
+        "AssignmentInvalid",  # only the platform team can correct it
+        "ControlPlaneInvalid",
         "CredentialFailed",  # it also stands for Keystone's refusal, and for a stuck revocation
         "Paused",  # a forgotten pause lets credentials expire
     }

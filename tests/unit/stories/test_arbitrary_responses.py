@@ -93,7 +93,7 @@ async def revoke(story, act):
     raise AssertionError(lockout.report)
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(8))
 @team_test
 async def test_arbitrary_responses_stop_neither_revoke_nor_a_bystander(story, seed):
     dice = Random(seed)

@@ -7,6 +7,7 @@ from copy import deepcopy
 from unittest import mock
 
 import pytest
+from temporalio.exceptions import ApplicationError
 
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.stories import targets
@@ -21,7 +22,6 @@ from tests.support.stories.vhosts import Vhosts
 from tests.support.world import run
 from workflows.api.kinds import CONTROL_PLANE, KORC_ENDPOINT, LEASE
 from workflows.api.validation import common
-from workflows.reconcile.payloads import LifecycleState
 from workflows.registry import REGISTRY
 
 MARKER = "x' marker, '"
@@ -180,12 +180,14 @@ async def test_plane_reference_cannot_change_a_request_path(story, plane):
 
 @pytest.mark.parametrize("meta", [{"name": "other"}, {"namespace": "kube-system"}, {"uid": None}], ids=str)
 @in_memory(Entries)
-async def test_order_that_is_not_the_requested_one_is_skipped(story, meta):
+async def test_order_that_is_not_the_requested_one_is_an_error_and_gets_no_finalizer(story, meta):
     ref = await on_target(story, allowCatalogEntries=True)
     await story.order(ref, serviceType="dns")
     story.world.target.objects["keystonecatalogentries", ref.namespace, ref.name]["metadata"] |= meta
-    admission = await run(story.world.orders.admit, ref)
-    assert (admission.state, admission.unknown) == (LifecycleState.GONE, True)
+    version = story.world.target.version
+    with pytest.raises(ApplicationError, match="not from a Kubernetes API server"):
+        await run(story.world.orders.admit, ref)
+    assert story.world.target.version == version
 
 
 @in_memory(Entries)

@@ -335,7 +335,8 @@ async def test_deletion_waits_for_an_unreachable_holder_if_the_order_reports_its
     if not was_ready:
         await write(story, second, {"status": None}, "status")
     await story.world.delete(holder)
-    story.world.clusters.targets["old"] = mock.Mock(get=mock.AsyncMock(side_effect=ClusterError("", 0, "Timeout", "")))
+    silent = story.world.clusters.targets["old"] = FakeApiServer("old")
+    silent._request = mock.AsyncMock(side_effect=ClusterError("", 0, "Timeout", ""))
     assert ("unreachable" in (await run(story.world.orders.examine, second)).trouble) is was_ready
 
 

@@ -8,13 +8,14 @@ from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, reported
 from tests.support.tenants import prefix
-from workflows.api.kinds import KORC_PROJECT
+from workflows.api.kinds import KORC_PROJECT, NAMESPACE
 
 
 class Books(Tenants):
     """Keystone has the project books in the domain corp. The tenant `two` wants to work in it."""
 
     async def begins(self):
+        await self.admin.create(NAMESPACE, {"metadata": {"name": self.tenant}})
         await self.registered.plane()
         self.corp = self.keystone.add("Domain", "corp")
         self.books = self.keystone.add("Project", "books", domainID=self.corp, tags=["billing"], description="Ours")

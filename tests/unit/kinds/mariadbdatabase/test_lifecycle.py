@@ -192,7 +192,7 @@ async def test_only_the_database_is_in_keystones_cluster_and_namespace() -> None
     edge = FakeApiServer()
     ctx = context(MARIADB_DATABASE, over=plane(services={"keystone": keystone}))
     ctx = DatabaseContext.from_context(replace(ctx, clusters=Registered(edge=edge)))
-    assert await keystone_cluster(ctx) is edge
+    assert await keystone_cluster(ctx) is await ctx.clusters.get("edge")
     assert (ctx.namespace_of(DATABASES), ctx.namespace_of(GENERATORS)) == ("identity", "openstack")
     await edge.create(DATABASE, database(ctx.order))
     async with await ctx.projection() as projection:
