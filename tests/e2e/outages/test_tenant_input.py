@@ -9,7 +9,9 @@ from contextlib import asynccontextmanager
 import pytest
 
 from deploy.local import kube
+from deploy.local.parts import operator
 from tests.support.command_line import run
+from tests.support.fakes.misbehaving_apiserver import misbehaving, sending
 from tests.support.stack import intruder
 from tests.support.stack.bystander import accepted, credentials_when_ready
 from tests.support.stack.entries import Entry, endpoints
@@ -82,8 +84,50 @@ async def test_oversized_reason_does_not_stop_revoke(real_stack, order):
             assert await accepted(credentials) == [], revoked
             assert revoked.code == 0, revoked
     finally:
-        for lease in await kube.items(real_stack.stack, "management", LEASES, selector="c5c3.io/lockout"):
-            await real_stack.delete("management", LEASES, lease["metadata"]["namespace"], lease["metadata"]["name"])
+        await delete_lockouts(real_stack)
+
+
+async def delete_lockouts(stage):
+    for lease in await kube.items(stage.stack, "management", LEASES, selector="c5c3.io/lockout"):
+        await stage.delete("management", LEASES, lease["metadata"]["namespace"], lease["metadata"]["name"])
+
+
+async def test_deeply_nested_list_does_not_stop_revoke(real_stack, order):
+    credentials = await credentials_when_ready([order("KeystoneUser")])
+    registration = (real_stack.stack, "management", "secrets", operator.CLUSTERS, TARGET)
+    data = (await kube.get(*registration))["data"]
+    nested = b'{"metadata": {"resourceVersion": "1"}, "items": ' + b"[" * 30_000 + b"]" * 30_000 + b"}"
+    async with misbehaving(sending(nested)) as server:
+        try:
+            async with real_stack.without("worker"):
+                await kube.patch(*registration, {"stringData": {"kubeconfig": server.kubeconfig}})
+            revoked = await run(real_stack.stack, "revoke", f"team-a@{TARGET}", "--yes", "--timeout", "100s")
+            assert await accepted(credentials) == [], revoked
+            assert revoked.code == 0, revoked
+        finally:
+            async with real_stack.without("worker"):
+                await kube.patch(*registration, {"data": data})
+                await delete_lockouts(real_stack)
+
+
+async def test_forged_reason_does_not_make_the_control_plane_log_in(real_stack, order):
+    served = Plane("cp-ext", "openstack-ext")
+    plane = Ordered(real_stack, "ControlPlane", served.name, served.namespace, "management", served, {})
+    forged = order("KeystoneProject", namespace="team-b")
+    forged.plane = served
+    await (await forged.place()).reads("ProjectReady", "NamespaceNotAssigned")
+    await plane.is_ready()
+    await plane.quiet()
+    before = await plane.passes()
+    for reason in ("AuthenticationFailed", "Other") * 3:
+        await write(
+            forged, {"status": {"conditions": [condition("ProjectReady", reason=reason, message="")]}}, "status"
+        )
+    # The watcher handles the events of one order in sequence.
+    await forged.edit(description="edited")
+    await forged.reads("ProjectReady", "NamespaceNotAssigned")
+    await plane.quiet()
+    assert await plane.passes() == before
 
 
 async def test_copied_uid_does_not_stop_the_delivery_of_another_tenant(real_stack, order):
@@ -137,3 +181,32 @@ async def test_order_that_is_recreated_with_a_missing_plane_is_torn_down_by_its_
         await asyncio.gather(*map(delete_with_a_missing_plane, (project, entry)))
         await until(project.children, lambda children: not children)
     assert (bool(await real_stack.keystone.projects(name=project.name)), await entry.rows()) == (True, [])
+
+
+async def test_order_that_is_recreated_with_a_second_plane_does_not_reset_the_retention(real_stack, order):
+    planes = (real_stack.stack, "management", "controlplanes.c5c3.io", CP.namespace)
+    project, first = order("KeystoneProject", "management"), await kube.get(*planes, CP.name)
+    async with restoring_assignments(real_stack) as assignments:
+        await set_assignments(real_stack, [{**each, "retainProjects": True} for each in assignments])
+        await (await project.place()).is_ready()
+        before = await project.child("Project", "project")
+        await intruder.strip(project)
+        try:
+            await kube.apply(*planes[:2], [{**first, "metadata": {"name": "second", "namespace": CP.namespace}}])
+            await kube.patch(*planes, "second", {"status": first["status"]}, "status")
+            project.plane, project.spec = Plane("second", CP.namespace), {"deletionPolicy": "Delete"}
+            await until((await project.place()).open_runs, bool)
+            await project.resync()
+            after = await project.child("Project", "project")
+            assert (after["spec"], after["metadata"]["annotations"]) == (
+                before["spec"],
+                before["metadata"]["annotations"],
+            )
+            await project.reads("ProjectReady", "SpecInvalid")
+
+            await project.delete()
+            await project.gone()
+            project.plane = CP
+            await (await project.place()).is_ready()
+        finally:
+            await real_stack.delete(*planes[1:], "second")

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from random import Random
 from unittest.mock import AsyncMock
 
 import pytest
 
 from activities.clients.errors import ClusterError
+from activities.clients.kube import responses
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.target import TargetCluster
 from tests.support import clock, kubeconfigs
+from tests.support.arbitrary_json import distorted
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.hooks import Validated
 from tests.support.watcher.objects import order
@@ -116,3 +119,16 @@ async def test_update_of_an_invalid_order_changes_only_its_metadata():
     await cluster.update_metadata(KEYSTONE_PROJECT, live, finalizers=["ours"])
     stored = await server.get(KEYSTONE_PROJECT, "team-a", "reporting")
     assert (stored["spec"], stored["metadata"]["finalizers"]) == (spec, ["ours"])
+
+
+def test_arbitrary_status_becomes_an_error_with_a_short_text():
+    dice = Random(1)
+    details = {"name": "one", "retryAfterSeconds": 1, "causes": [{"field": "spec"}]}
+    for _ in range(500):
+        status = {"code": 403, "reason": "Forbidden", "message": "denied", "details": details}
+        body = {key: distorted(dice, value, 0.3) for key, value in status.items()} | {"kind": "Status"}
+        for error in (
+            responses.error_from_response("", dice.choice([404, 409, 500]), body),
+            responses.error_from_event("", body)[0],
+        ):
+            assert len(str(error)) < 2_100

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
 from activities.clients.kube.target import validated_object
 from tests.support.admission.corpus import mutated
+from tests.support.arbitrary_json import distorted
 from tests.support.watcher.handlers import DELETING, House
-from tests.support.watcher.objects import Object, order, owned
+from tests.support.watcher.objects import Object, order, owned, ready
+from watcher.events.sources import sources_of
 from workflows.api.kinds import SECRET
 from workflows.api.validation.status import STATUS
 from workflows.declaration.kind import OrderKind
@@ -60,3 +64,22 @@ def test_secret_signals_only_an_owner_with_a_possible_name(owner: str, signaled:
     house = House()
     house.handler(SECRET, "edge-1").on_event("DELETED", owned("any", owner, kind="KeystoneUser"))
     assert len(house.changed()) == signaled
+
+
+@pytest.mark.parametrize(
+    "source", [each for each in sources_of(REGISTRY) if each.on_targets], ids=lambda each: each.kind.kind
+)
+def test_arbitrary_events_are_parsed_and_signal_no_order_on_another_cluster(source, caplog) -> None:
+    dice, house = Random(1), House()
+    house.handler(REGISTRY["KeystoneProject"].resource).on_event("ADDED", order())
+    house.changed()
+    handler = house.handler(source.kind, "edge-1")
+    handler.on_list_page([])
+    original = ready(order() if source.is_order else {**owned("any", "reporting"), "spec": {"name": "schema"}})
+    original["metadata"] |= {"uid": "1", "resourceVersion": "1"}
+    bodies = [validated_object(source.kind, distorted(dice, original, 0.08)) for _ in range(200)]
+    assert sum(map(bool, bodies)) > 50
+    for body in filter(None, bodies):
+        handler.on_event(dice.choice(["ADDED", "MODIFIED", "DELETED"]), body)
+    assert {ref.cluster for ref in house.changed()} <= {"edge-1"}
+    assert "cannot parse" not in caplog.text
