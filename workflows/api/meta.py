@@ -10,7 +10,7 @@ from typing import Any, Self
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
-from workflows.api.replay import replayed
+from .replay import replayed
 
 
 class Model(BaseModel):
