@@ -129,7 +129,7 @@ OURS = [d for d in definitions() if d["spec"]["group"] == "c5c3.io"]
 
 def test_every_crd_has_an_entry_in_the_table_of_expected_columns() -> None:
     assert {d["spec"]["names"]["kind"] for d in OURS} == set(EXPECTED)
-    assert len(OURS) + 4 == len(list(DEPLOY.glob("crds/**/*.yaml"))), "four files have a policy instead"
+    assert len(OURS) + 5 == len(list(DEPLOY.glob("crds/**/*.yaml"))), "five files have a policy instead"
 
 
 @contextmanager

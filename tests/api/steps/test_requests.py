@@ -36,6 +36,7 @@ async def test_order_becomes_ready_without_a_repeated_or_refused_write(world: Wo
 async def test_a_reconciliation_that_changes_nothing_reads_each_object_once_and_writes_none(world: World) -> None:
     await world.plane()
     ref = await world.ready()
+    await world.reconcile(ref)  # a worker reads the record of the namespace once
     audit = Audit(world.stack)
     await world.reconcile(ref)
     asked = await audit.asked(world.plane_ns, world.order_ns)

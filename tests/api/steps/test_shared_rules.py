@@ -82,9 +82,9 @@ async def test_order_from_cobaltcore_is_taken_over_and_can_be_torn_down_while_fr
         specs = (await order["credential-v2"].get())["spec"], await order.delivered.get()
         assert await order.reconcile() == READY[kind]
         assert ((await order["credential-v2"].get())["spec"], await order.delivered.get()) == specs
-    if kind == USER:  # its password stays, and gets the order's uid
+    if kind == USER:  # its password stays, and gets the order's uid. A Lease records its namespace
         password, start = await order["password-v2"].values(), len(tenant.operator.calls)
-        with tenant.untouched("secrets", "users"):
+        with tenant.untouched("secrets", "users", "leases"):
             assert await order.reconcile() == READY[kind]
         user = (await order["user"].get())["metadata"]
         assert (user["generation"], user["annotations"]["c5c3.io/keystone-id"]) == (1, before["userID"])

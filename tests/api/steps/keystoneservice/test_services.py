@@ -290,6 +290,7 @@ async def test_a_new_order_leaves_foreign_objects_with_the_names_of_its_children
 async def test_ready_order_is_checked_read_only_with_no_writes_or_watches(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready()
+    await registered.world.reconcile(ref)  # a worker reads the record of the namespace once
     before = (await registered.world.live(ref))["metadata"]["resourceVersion"]
     audit = Audit(registered.world.stack)
     admitted = await registered.world.reconcile(ref)
@@ -705,19 +706,20 @@ async def test_order_from_cobaltcore_is_taken_over_by_writing_only_metadata(
         await registered.world.reconcile(ref)
     beside = {f"Secret/{left.p}source", f"PushSecret/{left.p}backup", "ExternalSecret/images-credentials"}
     password = f"Secret/{left.p}password-v1"  # gets the order's uid
+    record = f"Lease/c5c3-prefix-{left.p.removesuffix('-')}"  # has the uid of its namespace
     after = await registered.versions()
     managed = {  # these get their Keystone ids
         f"{kind}/{live['metadata']['name']}": live["metadata"]["generation"]
         for kind, live in await registered.children()
         if "resource" in live.get("spec", {})
     }
-    assert {name for name in after if after[name] != before.get(name)} == {*beside, password, *managed}
+    assert {name for name in after if after[name] != before.get(name)} == {*beside, password, record, *managed}
     assert set(managed.values()) == {1}, "a new generation would wake K-ORC"
     kept = await registered.secret(left.plane, f"{left.p}password-v1")
     assert kept == {"password": b64encode(left.password.encode()).decode()}
     asked = writes(await audit.asked(registered.world.plane_ns, registered.world.order_ns))
     assert len([each for each in asked if "keystoneservices/status" in each]) == 1, "our own words"
-    assert len(asked) == 2 + len(beside) + len(managed), asked
+    assert len(asked) == 3 + len(beside) + len(managed), asked
     live = await registered.world.live(ref)
     assert {c["type"]: c["reason"] for c in live["status"]["conditions"]} == {
         "CatalogReady": "CatalogRegistered", "AccountReady": "AccountProvisioned", "Ready": "AllReady",

@@ -189,6 +189,7 @@ async def test_first_reconciliation_writes_each_object_once_and_the_second_write
     data = await ordering.delivered(ref)
     assert data["host"] == f"mariadb.{world.plane_ns}.svc"
     assert data["username"].startswith("v-order")
+    await ordering.world.reconcile(ref)  # a worker reads the record of the namespace once
     # Reconciling a Ready order reads only READS.
     audit, calls = Audit(world.stack), len(ordering.openbao.calls)
     await ordering.world.reconcile(ref)
