@@ -22,11 +22,13 @@ from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.vhosts import tags_of
 from tests.support.world import run
+from worker.cli.doctor.orders import leftovers
 from worker.cli.output.errors import CommandError
 from worker.cli.restore.namespaces import renew_records
 from workflows.api.kinds import LEASE, NAMESPACE, SECRET
 from workflows.api.requests import LAST_RESYNC, RESYNC_REQUESTED
 from workflows.reconcile import origin
+from workflows.registry import REGISTRY
 
 RECORD = (origin.NAMESPACE_UID, origin.ORDER_UID, origin.RECORDED_AT)
 WITH_DATA = pytest.mark.parametrize("kind", [Databases, Vhosts])
@@ -455,3 +457,19 @@ def test_forged_status_gives_nothing_of_a_vhost_that_the_previous_release_has_re
         assert await is_rejected(story, ref)
 
     run_begun(Vhosts, test)
+
+
+@ON_BOTH_CLUSTERS
+def test_rejected_order_does_not_hide_the_orphans_of_the_earlier_namespace_from_doctor(cluster):
+    async def test(story):
+        ref, spec = await with_data(story, cluster)
+        await strip(story, ref)
+        await replace_namespace(story, ref)
+        assert await is_rejected(story, ref, **spec)
+        (finding,) = (await leftovers.search(story.world.clusters, REGISTRY, [ref])).findings
+        assert finding.text.startswith(f"{ref.workflow_id} of an earlier namespace")
+
+        await hand_over(story, ref.namespace, cluster=cluster)
+        assert (await leftovers.search(story.world.clusters, REGISTRY, [ref])).findings == []
+
+    run_begun(Databases, test)
