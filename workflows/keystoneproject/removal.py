@@ -83,4 +83,6 @@ def _why_project_is_kept(inputs: StepInput, spec: KeystoneProjectSpec, child: Ch
         return "the order names another project"
     if retention.is_retained_by_assignment(inputs.ref, inputs.plane, child):
         return "its namespace assignment has retainProjects"
+    if retention.may_be_misspelled(inputs.ref, inputs.plane):
+        return "its namespace assignment has a key that resembles retainProjects"
     return "the order retains it" if spec.keeps_project else ""

@@ -5,6 +5,8 @@ The assignment or its ControlPlane may be gone when the order is deleted, so the
 
 from __future__ import annotations
 
+from difflib import get_close_matches
+
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.keystone import projects
@@ -20,6 +22,13 @@ def is_retained_by_assignment(order: OrderRef, plane: ControlPlane | None, proje
     if entry is not None:
         return entry.retain_projects
     return project is not None and RETENTION_RECORD in project.metadata.annotations
+
+
+def may_be_misspelled(order: OrderRef, plane: ControlPlane | None) -> bool:
+    """True if the assignment has an unknown key that resembles `retainProjects`. A deletion cannot be undone."""
+    entry = plane.assignment(order.namespace, order.cluster) if plane else None
+    keys = [key.lower() for key in entry.unknown_keys] if entry else []
+    return any("retain" in key for key in keys) or bool(get_close_matches("retainprojects", keys, cutoff=0.75))
 
 
 def record_writes(project: Child | None, *, retained: bool) -> tuple[Write, ...]:

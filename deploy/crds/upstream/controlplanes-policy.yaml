@@ -41,6 +41,10 @@ spec:
         'retainProjects', 'quotas', 'projectQuotas']
     - name: services
       expression: "['compute', 'volume', 'network']"
+    - name: withoutCluster
+      expression: >-
+        variables.entries.filter(e, has(e.targetClusterRef) && e.targetClusterRef == null &&
+        !([e['namespace'], e] in variables.stored))
     # Each of the next six has the new or changed entries with an unknown key at one place.
     - name: inEntry
       expression: >-
@@ -48,8 +52,8 @@ spec:
         !([e['namespace'], e] in variables.stored))
     - name: inCluster
       expression: >-
-        variables.entries.filter(e, has(e.targetClusterRef) && e.targetClusterRef.exists(k, k != 'name') &&
-        !([e['namespace'], e] in variables.stored))
+        variables.entries.filter(e, e.?targetClusterRef.orValue(null) != null &&
+        e.targetClusterRef.exists(k, k != 'name') && !([e['namespace'], e] in variables.stored))
     - name: inGroups
       expression: >-
         variables.entries.filter(e, has(e.allowedGroups) &&
@@ -86,6 +90,11 @@ spec:
       messageExpression: >-
         'spec.namespaceAssignments: the entry for %s has the unknown keys %s. Allowed: %s'.format([
         variables.inEntry[0]['namespace'], variables.inEntry[0].filter(k, !(k in variables.entryKeys)), variables.entryKeys])
+    - expression: size(variables.withoutCluster) == 0
+      message: targetClusterRef in spec.namespaceAssignments is empty
+      messageExpression: >-
+        'spec.namespaceAssignments: the entry for %s has an empty targetClusterRef. Set its name, or omit it for the management cluster'.format([
+        variables.withoutCluster[0]['namespace']])
     - expression: size(variables.inCluster) == 0
       message: targetClusterRef in spec.namespaceAssignments has an unknown key
       messageExpression: >-

@@ -439,6 +439,8 @@ spec:
                       targetClusterRef:
                         description: The target cluster that the namespace is on. Defaults to the management cluster.
                         type: object
+                        # The API server would otherwise drop an empty value, before the policy can reject it.
+                        nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                         required: [name]
                         properties:

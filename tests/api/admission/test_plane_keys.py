@@ -95,6 +95,10 @@ def test_unknown_key_is_rejected_by_name_with_any_field_validation(plane: Plane,
     assert key in plane.refusal({"spec": MISTAKES[key]})
 
 
+def test_empty_target_cluster_does_not_assign_the_management_cluster(plane: Plane) -> None:
+    assert "has an empty targetClusterRef" in plane.create(entry(targetClusterRef=None)).message
+
+
 def test_stored_keys_block_only_a_change_of_their_own_entry(plane: Plane) -> None:
     entries = [
         {**spec["namespaceAssignments"][1], "namespace": f"team-{number}"}

@@ -190,6 +190,25 @@ async def test_invalid_value_freezes_a_provisioned_order_and_retains_its_project
     assert project_id in story.keystone.rows
 
 
+@pytest.mark.parametrize(
+    ("keys", "is_retained"),
+    [
+        *(({key: True}, True) for key in ("retainProject", "retain", "retianProjects")),
+        ({"comment": "previews"}, False),
+        ({"allowProjects": True}, False),
+    ],
+    ids=str,
+)
+@team_test
+async def test_misspelled_retain_projects_retains_the_project(story, keys, is_retained):
+    project = on_edge(PROJECT, "kept")
+    await placed(story, project, deletionPolicy="Delete")
+    (project_id,) = story.made_by(project)
+    await add_to_entries(story, **keys)
+    assert await is_deleted(story, project)
+    assert (project_id in story.keystone.rows) is is_retained
+
+
 @pytest.mark.parametrize("mistake", [{"secret_store_ref": "openbao"}, {"secretStoreRef": "openbao"}], ids=str)
 @team_test
 async def test_invalid_neighbor_does_not_block_a_deletion_or_revoke(story, mistake):
