@@ -126,6 +126,7 @@ def earlier_namespace_failure(order: OrderRef, plane_key: str, namespace_uid: st
         reason="",
         message=f"An earlier order with this name has left resources that {EARLIER_NAMESPACE} named"
         f" {order.namespace!r}, so this order is frozen and has no access to them. {remedy} Otherwise, delete this"
-        " order, which does not affect those resources, and use different names.",
+        " order, which does not affect those resources, and create it with another metadata.name and another name for"
+        " its resource.",
         requeue_after=FROZEN_SECONDS,
     )

@@ -123,6 +123,11 @@ def _print_text(result: HandOverResult) -> None:
     if result.orders:
         verb = "Would hand over" if result.dry_run else "Handed over"
         _print_list(f"{verb} the resources of these orders:", result.orders)
+        if not result.dry_run:
+            show.console().print(
+                "Credentials that the earlier namespace received can still work. To revoke them, run"
+                " `c5c3-orders rotate --now` for each order that has a Secret, once it is Ready."
+            )
     else:
         show.console().print("There is nothing to hand over.")
     if result.unread:

@@ -88,7 +88,10 @@ _DENIED_SECRET = Remedy(
 )
 _EARLIER_NAMESPACE = Remedy(
     meaning="An earlier namespace with the same name may have left the resources that this order would take over.",
-    help="If they belong to your team, ask the platform team to hand them over. Otherwise, use different names.",
+    help=(
+        "If they belong to your team, ask the platform team to hand them over. Otherwise, choose other names for the"
+        " order and its resource."
+    ),
     who="tenant",
     see="how-to/deletions.md#reuse-a-namespace-name",
     in_message=True,
