@@ -10,11 +10,12 @@ from deploy.local.api import Api
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.keystone import DOMAIN, SOMEBODY
 from tests.support.stories import left_out
+from tests.support.stories.real import RealServer
 from tests.support.stories.story import KeystoneStory, event, ready
 from tests.support.stories.tenants import reported
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, prefix
 from tests.support.world import World
-from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, LEASE
+from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, LEASE, NAMESPACE
 from workflows.reconcile.naming import CLAIMS, GRANT
 from workflows.reconcile.order import OrderRef
 
@@ -94,6 +95,9 @@ class Sharing(KeystoneStory):
         await self.backup_is_made()
 
     async def project_is_made(self) -> None:
+        for name in (self.world.order_ns, self.second.order_ns):
+            if not isinstance(self.admin, RealServer):  # a real server has the namespaces already
+                await self.admin.create(NAMESPACE, {"metadata": {"name": name}})
         await self.registered.plane()
         await self.second.plane(assigned=False)
         await self.allow(self.world)
