@@ -14,10 +14,11 @@ from tests.support.arbitrary_json import distorted
 from tests.support.stories import revoke_command
 from tests.support.stories.edge_team import LAB, SHOP, SPECS, on_edge, team_test
 from tests.support.stories.story import ready
+from tests.support.things import NOW
 from tests.support.world import run
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import KEYSTONE_PROJECT, LEASE
-from workflows.api.lockout import LABELS, LockoutPhase
+from workflows.api.lockout import LABELS, AccessEntry, LockoutPhase, LockoutReport
 
 MOST_ANNOTATION_BYTES = 256 * 1024
 
@@ -129,3 +130,12 @@ async def test_orders_that_cannot_be_listed_on_the_management_cluster_do_not_sto
     story.admin._request = respond
     await revoke_command.settle(story)
     assert not [login for login in story.logins() if "one-" in login]
+
+
+def test_report_stays_small_although_json_escapes_every_character_of_its_messages():
+    entries = [
+        AccessEntry(order=f"KeystoneUser u{number}", what="the order", message="\x01" * 500) for number in range(200)
+    ]
+    report = LockoutReport(requested=NOW, entered=NOW, phase=LockoutPhase.RESTORING).listing(entries)
+    assert len(report.text) < 100 * 1024
+    assert len(report.accesses) + report.omitted == 200

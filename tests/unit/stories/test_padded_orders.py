@@ -53,7 +53,9 @@ async def test_copied_uid_does_not_change_the_owners_of_another_tenants_secret(s
     story.world.use(Runner(story.world.clusters))
     assert (await run(story.world.orders.admit, ANN)).order.namespace_uid == uid
 
-    await story.world.reconcile(victim)
+    await story.edit(victim, passwordGeneration=2)
+    await story.run(victim)
+    assert (await story.world.live(victim))["status"]["passwordGeneration"] == 2
     secret = await story.admin.get(SECRET, victim.namespace, f"{victim.name}-credentials")
     namespace = await story.admin.get(NAMESPACE, None, victim.namespace)
     assert [owner["uid"] for owner in secret["metadata"]["ownerReferences"]] == [uid, namespace["metadata"]["uid"]]

@@ -135,7 +135,7 @@ async def _allowed_orders(cluster: Cluster, orders: Sequence[Order]) -> list[Ord
 
 
 async def _has_crd(cluster: Cluster, kind: Kind, namespace: str) -> bool | ClusterError | None:
-    """Returns whether the cluster has the kind's CRD, or None if the user lacks the rights to find that out.
+    """Returns whether the cluster has the kind's CRD, or None if the user lacks the permission to find that out.
 
     If the API server works but fails to list this kind, returns that error.
     """
