@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from workflows.declaration.steps import Compensation
-from workflows.reconcile.payloads import RemovalOutcome, StepInput
+from workflows.reconcile.payloads import FINISHED, RemovalOutcome, StepInput
 
 Execute = Callable[[str, StepInput], Awaitable[RemovalOutcome]]
 """Executes the activity of this type."""
@@ -36,14 +36,14 @@ class Compensations:
         self.waits_in = ""
         self._execute = execute
         self._started: list[str] = []
-        self._outcome = RemovalOutcome()
+        self._outcome = FINISHED
 
     async def reconcile(
         self, compensate: Callable[[Compensations], Awaitable[None]], inputs: StepInput
     ) -> RemovalOutcome:
         """Calls `compensate`, and returns what the deletion still waits for."""
         self._inputs = inputs
-        self._outcome = RemovalOutcome()
+        self._outcome = FINISHED
         with suppress(_Blocked):
             if self._started:
                 await self._run_activity(self.waits_in or self._started[-1], tuple(self._started))
@@ -63,9 +63,9 @@ class Compensations:
         # Set this first, so that it names the activity if that fails.
         self.waits_in = activity
         self._outcome = await self._execute(activity, inputs)
-        if not (self._outcome.remaining or self._outcome.blockers):
+        if self._outcome.finished:
             self.waits_in = ""
             return
         self.waits_in = self._outcome.waits_in or activity
-        if self._outcome.blocks_later_stages:
+        if self._outcome.blocks_later_stages or not self._outcome.remaining:
             raise _Blocked

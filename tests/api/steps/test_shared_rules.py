@@ -16,7 +16,7 @@ from tests.support.tenants import CREDENTIAL, READY, ROLE, USER, Order, Tenant, 
 from tests.support.waiting import next_second
 from tests.support.world import TARGET
 from workflows.api.kinds import CONTROL_PLANE, EVENT, KEYSTONE_USER, SECRET
-from workflows.reconcile.payloads import RemovalOutcome
+from workflows.reconcile.payloads import FINISHED
 
 every_kind = pytest.mark.parametrize("kind", [USER, ROLE, CREDENTIAL])
 CONDITIONS = {
@@ -117,7 +117,7 @@ async def test_without_the_plane_one_reconciliation_deletes_everything(tenant: T
     order = await given.order_of(tenant, kind)
     await tenant.world.delete_plane()
     await order.delete()
-    assert await order.tear_down() == RemovalOutcome()
+    assert await order.tear_down() == FINISHED
     assert (await tenant.world.find(order.ref), await order.children(), await order.delivered.get()) == (
         None,
         set(),

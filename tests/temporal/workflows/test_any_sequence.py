@@ -16,7 +16,7 @@ from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
 from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
-from workflows.reconcile.payloads import RemovalOutcome
+from workflows.reconcile.payloads import FINISHED
 
 _FORBIDDEN = ClusterError("asking", 403, "Forbidden", "no right")
 
@@ -66,12 +66,12 @@ class Fate:
         self.world.home.refuse.clear()
 
     def is_let_go(self) -> None:
-        self.world.remove = self.random.choice((RemovalOutcome(), FakeWorld.left("a child"), _FORBIDDEN))
+        self.world.remove = self.random.choice((FINISHED, FakeWorld.left("a child"), _FORBIDDEN))
 
     def ends_well(self) -> None:
         self.heals()
         self.world.plane()
-        self.world.find, self.world.remove = self.world.provisioned(), RemovalOutcome()
+        self.world.find, self.world.remove = self.world.provisioned(), FINISHED
         if self.world.live is not None:
             self.world.touch(annotations={})
 

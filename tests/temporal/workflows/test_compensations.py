@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from temporalio.contrib.pydantic import pydantic_data_converter
 
 from activities.clients.errors import OpenBaoError
@@ -91,3 +92,24 @@ async def test_one_activity_runs_all_compensations_if_the_plane_is_gone(serve):
         await delete(flow)
         await flow.ended()
         assert await scheduled(flow) == [("remove_database", "all compensations", ())]
+
+
+@pytest.mark.parametrize("name", NAMES)
+async def test_result_of_another_release_does_not_release_the_finalizer(serve, name):
+    """It may report what is left under keys that this release does not know."""
+    world = DatabaseWorld(f"foreign-{name}".replace("_", "-"))
+    world.compensations = {name: RemovalOutcome.model_validate({"stillThere": ["a user"]})}
+    async with serve(world) as flow:
+        await delete(flow)
+        await flow.settled()
+        assert "Deletion waits for a worker of the same release" in world.condition("Ready")["message"]
+        assert await batches(flow) == [(each,) for each in NAMES[: NAMES.index(name) + 1]]
+        world.compensations = {}
+        await flow.send_signal()
+        await flow.ended()
+        assert world.live is None
+
+
+def test_unfinished_result_has_the_keys_that_a_workflow_of_0_9_reads():
+    outcome = RemovalOutcome(remaining=("a user",), blocks_later_stages=False).model_dump(by_alias=True)
+    assert (outcome["left"], outcome["held"], outcome["blocks"]) == (("a user",), (), False)

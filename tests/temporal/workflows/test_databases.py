@@ -12,7 +12,7 @@ from tests.support.flows.server import Serve
 from tests.support.waiting import until
 from workflows.mariadbdatabase import reasons
 from workflows.reconcile import retries
-from workflows.reconcile.payloads import RemovalOutcome
+from workflows.reconcile.payloads import FINISHED
 
 
 @pytest.mark.row("M27")
@@ -142,7 +142,7 @@ async def test_openbao_error_during_deletion_is_reported_on_ready(serve: Serve) 
         await flow.send_signal()
         await until(lambda: world.condition("Ready")["message"].startswith('removing OpenBao database role "x"'))
         await flow.settled()
-        world.remove = RemovalOutcome()
+        world.remove = FINISHED
         await flow.pass_time(seconds=11)
         await flow.ended()
         assert world.live is None

@@ -28,7 +28,7 @@ from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.reconcile import payloads
-from workflows.reconcile.payloads import RemovalOutcome, StepInput
+from workflows.reconcile.payloads import FINISHED, RemovalOutcome, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 from workflows.run import search
 from workflows.run.state import RunState
@@ -62,7 +62,7 @@ async def test_teardown_runs_under_the_same_id_and_ends_by_releasing_the_finaliz
         await flow.pass_time(minutes=1)
         assert len(await flow.events()) == events, "waiting for a deletion costs no history either"
 
-        world.remove = RemovalOutcome()
+        world.remove = FINISHED
         await flow.pass_time(seconds=35)
         await flow.ended()
         assert world.live is None
@@ -83,7 +83,7 @@ async def test_order_that_vanished_while_its_finalizer_was_added_is_still_torn_d
 
     async def take_down(inputs: StepInput) -> RemovalOutcome:
         seen.append(inputs)
-        return FakeWorld.left(LEFT) if len(seen) == 1 else RemovalOutcome()
+        return FakeWorld.left(LEFT) if len(seen) == 1 else FINISHED
 
     world.provision, world.take_down = provision, take_down
     async with serve(world) as flow:
@@ -169,7 +169,7 @@ async def test_deletion_held_by_a_referring_order_is_polled_every_three_minutes(
         await flow.pass_time(minutes=10)
         assert world.looks == 3
         assert world.count("remove_project") == 1
-        world.remove = RemovalOutcome()
+        world.remove = FINISHED
         await flow.pass_time(seconds=190)
         await flow.ended()
         assert world.live is None
@@ -207,7 +207,7 @@ async def test_removal_error_keeps_the_finalizer_and_is_reported(serve: Serve) -
         assert "no right to delete it" in world.condition("Ready")["message"]
         assert world.live is not None
         assert KIND.finalizer in world.live["metadata"]["finalizers"]
-        world.remove = RemovalOutcome()
+        world.remove = FINISHED
         await flow.pass_time(seconds=15)
         await flow.ended()
         assert world.live is None
@@ -312,7 +312,7 @@ class Late:
 
     async def take_down(self, inputs: StepInput) -> RemovalOutcome:
         self.children.clear()
-        return RemovalOutcome()
+        return FINISHED
 
 
 async def _through_cancellation(stalled: Stop) -> None:
@@ -429,7 +429,7 @@ async def test_retried_teardown_run_waits_for_the_steps_of_its_failed_attempt(se
         await flow.settled()
     removals = world.count("remove_project")
     async with serve(world, after=flow) as flow:
-        world.remove = RemovalOutcome()
+        world.remove = FINISHED
         await flow.send_signal()
         await until(flow.awaits_late_writes)
         assert (await flow.events())[0].workflow_execution_started_event_attributes.attempt == 2
@@ -460,7 +460,7 @@ async def test_finalizer_stays_until_children_under_every_name_of_the_cluster_ar
     async def take_down(inputs: StepInput) -> RemovalOutcome:
         seen.append(inputs.ref.labelled_cluster)
         assert world.live is not None
-        return FakeWorld.left(LEFT) if seen == ["edge-1", "renamed"] else RemovalOutcome()
+        return FakeWorld.left(LEFT) if seen == ["edge-1", "renamed"] else FINISHED
 
     world.take_down = take_down
     world.delete()

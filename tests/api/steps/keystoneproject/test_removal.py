@@ -25,7 +25,7 @@ from workflows.keystoneproject import manifests
 from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import RemovalOutcome
+from workflows.reconcile.payloads import FINISHED, RemovalOutcome
 
 pytestmark = pytest.mark.usefixtures("short_lingering")
 
@@ -133,7 +133,7 @@ async def test_without_the_plane_teardown_deletes_the_children_and_releases_the_
     ref = await world.ready()
     await world.delete_plane()
     await world.delete(ref)
-    assert await world.torn_down(ref) == RemovalOutcome()
+    assert await world.torn_down(ref) == FINISHED
     assert await world.find(ref) is None
     onDelete, deleting = await policy(world, ref)
     assert (onDelete, deleting) == (None, True)
@@ -155,7 +155,7 @@ async def test_without_the_plane_a_failed_delete_request_is_retried(world: World
 
     meddled.before = refuse
     steps = Runner(Clusters(meddled, REGISTRATIONS))
-    assert await retried(steps.remove_project, await world.removal(ref)) == RemovalOutcome()
+    assert await retried(steps.remove_project, await world.removal(ref)) == FINISHED
     assert (refused, await policy(world, ref)) == (["DELETE projects"], (None, True))
 
 
@@ -173,7 +173,7 @@ async def test_claims_are_deleted_even_if_the_plane_and_korcs_crd_are_gone(world
 
     meddled.before = unserved
     steps = Runner(Clusters(meddled, REGISTRATIONS))
-    assert await run(steps.remove_project, await world.removal(ref)) == RemovalOutcome()
+    assert await run(steps.remove_project, await world.removal(ref)) == FINISHED
     assert await world.leases() == []
 
 
@@ -317,5 +317,5 @@ async def test_children_of_a_vanished_order_are_deleted_unless_the_order_was_rec
     assert world.project_of(ref) in (await retried(world.steps.remove_project, inputs)).remaining[0]
     await world.korc.projects.let_go(world.project_of(ref))
     await world.answer_proofs()
-    assert (await retried(world.steps.remove_project, inputs)) == RemovalOutcome()
+    assert (await retried(world.steps.remove_project, inputs)) == FINISHED
     assert (await world.children(), await world.leases()) == ([], [])

@@ -11,7 +11,7 @@ from tests.support.fakes.korc_status import REFUSED
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, Tenant
 from tests.support.waiting import next_second
 from tests.support.world import TARGET
-from workflows.reconcile.payloads import RemovalOutcome
+from workflows.reconcile.payloads import FINISHED
 
 
 @pytest.mark.row("R02")
@@ -109,7 +109,7 @@ async def test_korc_without_role_assignments_is_reported_and_does_not_block_dele
     with tenant.refusing("GET roleassignments", unserved=True):
         await order.reads("RoleAssignmentError", 10, "has no RoleAssignment CRD", "Install a K-ORC")
         await order.delete()
-        assert await order.tear_down() == RemovalOutcome()
+        assert await order.tear_down() == FINISHED
 
 
 @pytest.mark.row("R17")
