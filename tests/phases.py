@@ -133,7 +133,7 @@ CHECK = (
 QUICK = (
     Phase(
         "unit",
-        ("temporal/replay", "unit/activities", "unit/stories", "unit/kinds", "unit"),
+        ("unit/activities", "unit/stories", "unit/kinds", "unit"),
         processes=3,  # one more than the cores, because some tests wait for servers and timeouts
         without=("prove",),
         clusters=False,
@@ -152,7 +152,7 @@ QUICK = (
 REST = (
     Phase(
         "no-cluster",
-        (*_LONG_STORIES, "temporal/workflows", "temporal", *_PACKAGING, *_TOOLS),
+        (*_LONG_STORIES, "temporal/workflows", "temporal/replay", "temporal", *_PACKAGING, *_TOOLS),
         processes=3,
         without=("prove",),
         clusters=False,

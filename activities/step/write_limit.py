@@ -39,7 +39,6 @@ from temporalio.worker import (
 )
 
 from activities.clients.slots import BackendSlots, RunningActivity
-from workflows.api.replay import replayed
 from workflows.reconcile.payloads import ADMIT, EXAMINE, FINISHING
 
 _RECHECK_SECONDS = 0.5
@@ -133,7 +132,6 @@ class _ActivityCountingInterceptor(ActivityInboundInterceptor):
 
 
 class _WorkflowInterceptor(WorkflowInboundInterceptor):
-    @replayed
     def init(self, outbound: WorkflowOutboundInterceptor) -> None:
         super().init(_EagerExecutionInterceptor(outbound))
 
@@ -141,7 +139,6 @@ class _WorkflowInterceptor(WorkflowInboundInterceptor):
 class _EagerExecutionInterceptor(WorkflowOutboundInterceptor):
     """Disables eager execution for first steps and polls, so that they wait their turn in Temporal's queue."""
 
-    @replayed
     def start_activity(self, input: StartActivityInput) -> workflow.ActivityHandle[Any]:
         eager = input.priority.priority_key == FINISHING or input.activity in (ADMIT.name, EXAMINE.name)
         input.disable_eager_execution = not eager

@@ -11,7 +11,6 @@ import pytest
 
 from deploy.local import kube
 from tests.support.stack.kinds import check_removal, delivered_to, keystone_ids
-from tests.support.stack.previews import restoring_assignments, set_assignments
 from tests.support.stack.services import KORC, Service, account, catalog
 from tests.support.stack.stage import CP, Stage, condition, unique, until
 from tests.support.stack.tenants import Tenant
@@ -31,43 +30,29 @@ from tests.support.upgrades.installing import (
     installed,
     second_worker,
 )
-from tests.support.upgrades.new_fields import new_fields
 from tests.support.upgrades.proof import installation
-from tests.support.upgrades.round_trip import upgrade_and_roll_back
+from tests.support.upgrades.round_trip import upgraded
 
 pytestmark = pytest.mark.timeout(1800)
 
 
 @pytest.mark.parametrize("commit", [RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8])
-async def test_orders_are_served_unchanged_after_an_upgrade_and_a_rollback(real_stack, tmp_path, commit):
-    await upgrade_and_roll_back(real_stack, commit, tmp_path)
-
-
-async def test_project_that_had_quotas_is_reconciled_after_a_rollback_to_0_7(real_stack, tmp_path, tenants):
-    """0.7.0 cannot replay a history with `set_quotas`, so the run has to restart."""
-    project = tenants().project
-    async with installed(real_stack, RELEASE_0_7, tmp_path) as release:
-        await project.place()
-        await project.is_ready()
-        await install(real_stack, CHECKOUT)
-        async with restoring_assignments(real_stack) as entries:
-            await set_assignments(real_stack, [{**entry, "quotas": {"compute": {"cores": 1}}} for entry in entries])
-            await project.reads("QuotasReady", "QuotaEndpointMissing")
-        await until(project.live, lambda live: not condition(live, "QuotasReady"))
-
-        await install(real_stack, release)
-        await project.edit(description="Edited after the rollback")
-        find = partial(real_stack.keystone.projects, name=project.name)
-        await until(find, lambda rows: rows[0]["description"] == "Edited after the rollback", 300)
-        await project.delete()
-        await project.gone()
+async def test_orders_with_all_fields_are_served_unchanged_after_an_upgrade(real_stack, tmp_path, commit):
+    async with upgraded(real_stack, commit, tmp_path):
+        pass
 
 
 @needs_broker
-@pytest.mark.parametrize("commit", [RELEASE_0_7, RELEASE_0_8, PREVIOUS])
-@pytest.mark.parametrize("change", ["upgrade", "rollback", "both releases side by side"])
+@pytest.mark.parametrize(
+    ("change", "commit"),
+    [
+        *(("upgrade", commit) for commit in (RELEASE_0_7, RELEASE_0_8, PREVIOUS)),
+        ("rollback", PREVIOUS),
+        ("both releases side by side", PREVIOUS),
+    ],
+)
 async def test_open_teardowns_finish_and_leave_nothing(real_stack, tmp_path, change, commit):
-    """The controllers are down, so each teardown waits partway. 0.7.0 restarts those that it cannot replay."""
+    """The controllers are down, so each teardown waits partway."""
     ids = await keystone_ids(real_stack)
     async with (
         installed(real_stack, commit, tmp_path) as release,
@@ -102,26 +87,10 @@ async def test_open_teardowns_finish_and_leave_nothing(real_stack, tmp_path, cha
     assert await keystone_ids(real_stack) == ids
 
 
-async def test_orders_survive_an_upgrade_from_0_2_and_a_rollback_that_drops_their_new_fields(real_stack, tmp_path):
-    async with installed(real_stack, RELEASE_0_2, tmp_path) as release, installation(real_stack, release) as orders:
-        await orders.change_to(CHECKOUT)
-
-        async with new_fields(real_stack, orders.plane) as newer:
-            await orders.resync_all()
-            await orders.change_to(release)
-            await newer.delete_a_retained_project()
-            # That release's watcher restarts no stuck run, so its worker has to replay every history.
-            assert await orders.restarted_runs(newer.team.orders) == []
-
-            await orders.change_to(CHECKOUT)
-            await newer.apply()
-        await orders.delete_all()
-
-
-@pytest.mark.parametrize("commit", EARLIER)
+@pytest.mark.parametrize("commit", [*EARLIER, RELEASE_0_2])
 async def test_orders_are_served_unchanged_after_an_upgrade(real_stack, tmp_path, commit):
     async with installed(real_stack, commit, tmp_path) as release, installation(real_stack, release) as orders:
-        await orders.change_to(CHECKOUT, gained=() if commit == "bfe1838" else ("cacert",))
+        await orders.change_to(CHECKOUT, gained=() if commit in ("bfe1838", RELEASE_0_2) else ("cacert",))
         await orders.resync_all()
         await orders.delete_all()
 

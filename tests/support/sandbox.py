@@ -10,7 +10,6 @@ from temporalio import workflow
 from temporalio.worker.workflow_sandbox import SandboxedWorkflowRunner, SandboxRestrictions
 
 import workflows
-from tests.support.replay_boundary import tracing
 
 _ROOT = Path(workflows.__path__[0])
 _validated: set[type] = set()
@@ -22,11 +21,6 @@ class _Sandbox(SandboxedWorkflowRunner):
         if defn.cls not in _validated:
             super().prepare_workflow(defn)
             _validated.add(defn.cls)
-
-    def create_instance(self, det):
-        instance = super().create_instance(det)
-        instance.activate = tracing()(instance.activate)
-        return instance
 
 
 def sandbox() -> SandboxedWorkflowRunner:

@@ -3,7 +3,7 @@
 The active replica stores a fingerprint of each order in a Lease. It covers everything whose event would signal the
 order. An order that still awaits a signal is left out, so a stale or lost checkpoint only causes more signals.
 
-The Lease also names the release that wrote it. Another release signals every order, the changed ones first.
+The Lease also names the release that wrote it. Another release replaces every order's run, the changed ones first.
 """
 
 from __future__ import annotations
@@ -52,6 +52,8 @@ class Checkpoint:
         self._stored: dict[str, str] = {}
         self.is_current = False
         """Whether the loaded checkpoint is from this release."""
+        self.is_outdated = False
+        """Whether it is from another release. Both are False if none was loaded."""
 
     async def load(self) -> None:
         try:
@@ -70,6 +72,7 @@ class Checkpoint:
         else:
             self._loaded = frozenset(raw[at : at + _SIZE] for at in range(0, len(raw), _SIZE))
             self.is_current = self._stored[RELEASE] == self._release
+            self.is_outdated = self._stored[RELEASE] not in ("", self._release)
 
     def changed(self, orders: Iterable[OrderRef]) -> list[OrderRef]:
         """Returns the orders that differ from the checkpoint, sorted by how likely they are to need a repair.

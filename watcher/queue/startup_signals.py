@@ -3,6 +3,8 @@
 An order that is not Ready always is. A Ready order is signalled if it differs from the checkpoint. Both wait for the
 first lists: an order that is reconciled earlier could lose a child before its list, and no event would report that.
 After `HELD_SECONDS`, an order waits only for the kinds that it needs, because one kind may stay unlistable.
+
+After a change of release, every order is signalled, and its first signal replaces its run.
 """
 
 from __future__ import annotations
@@ -38,17 +40,23 @@ class StartupSignals:
         self._listing: dict[str, set[str]] = {}
         """The clusters whose first lists are incomplete, each with the kinds of orders that still wait for one."""
         self._compared: set[str] = set()
+        self._listed: set[tuple[str, str, str | None]] = set()
 
     def begin(self, cluster: str) -> None:
         """Begins to hold the cluster's orders. Call it before the cluster's streams run."""
         self._held[cluster] = []
         self._listing[cluster] = set(self._index.registry.resources)
 
-    def listed(self, cluster: str, unconverged: Sequence[OrderRef]) -> None:
+    def listed(self, kind: str, cluster: str, namespace: str | None, unconverged: Sequence[OrderRef]) -> None:
         """Receives the orders that a kind's first list shows as not Ready, and queues their signals.
 
         While the cluster's orders are still held back for its other lists, these are held back too.
         """
+        # A cluster is listed again when its registration changes, and its runs have been replaced by then.
+        if self._checkpoint.is_outdated and (kind, cluster, namespace) not in self._listed:
+            self._listed.add((kind, cluster, namespace))
+            on_cluster = (ref for ref in self._index.of_kind(kind) if ref.cluster == cluster)
+            self._queue.mark_outdated(ref for ref in on_cluster if namespace in (None, ref.namespace))
         if cluster in self._held:
             self._held[cluster] += unconverged
         else:

@@ -1,4 +1,4 @@
-"""Restarts the runs whose workflow task keeps failing, as after an upgrade that cannot replay them.
+"""Restarts the runs whose workflow task keeps failing, as after a rollback to a release that cannot replay them.
 
 A worker fails such a run only at the task's first attempt, and Temporal refuses even that for a run that has answered
 an update. The task is then retried for ever, and the run ignores every signal. Temporal marks the run after five

@@ -51,6 +51,7 @@ class WorkQueue:
         self._count = itertools.count()
         self._due = FairQueue()
         self._backlog = Backlog(index)
+        self._outdated: set[OrderRef] = set()
         self._wake = asyncio.Event()
         self._last_error = ""
         self._accepted_at = 0.0
@@ -133,6 +134,10 @@ class WorkQueue:
         """
         self._backlog.add(unconverged_orders, converged_orders)
 
+    def mark_outdated(self, orders: Iterable[OrderRef]) -> None:
+        """Makes the next signal of each order replace its run, because another release has started that run."""
+        self._outdated.update(orders)
+
     def prefer(self, orders: Sequence[OrderRef]) -> None:
         """Moves these Ready orders to the front of their tenant's queue in the backlog."""
         self._backlog.prefer(orders)
@@ -204,11 +209,13 @@ class WorkQueue:
     async def _send(self, ref: OrderRef) -> None:
         signal = self._in_flight[ref]
         signalled_at = time.monotonic()
+        tenant = self._index.tenant(ref) if ref in self._index else None
         try:
-            outcome = await self._signaller.send_signal(ref, self._index.tenant(ref) if ref in self._index else None)
+            outcome = await self._signaller.send_signal(ref, tenant, replace=ref in self._outdated)
         except SignalNotAccepted as error:
             self._retry_later(ref, signal, error)
         else:
+            self._outdated.discard(ref)
             metrics.SIGNAL_LATENCY.record(time.monotonic() - signal.since)
             self._record_accepted(outcome)
         finally:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import importlib.metadata
+from functools import cache
 from pathlib import Path
 
 
@@ -15,11 +16,12 @@ def version() -> str:
         return "source"
 
 
-def code_digest() -> str:
-    """Returns a digest of `workflows` and `activities`. Two builds with one version number may differ in it."""
+@cache
+def build_id() -> str:
+    """Returns the version and a digest of `workflows` and `activities`, in which two builds of a version may differ."""
     digest = hashlib.sha256()
     root = Path(__file__).parents[2]
     for package in ("workflows", "activities"):
         for file in sorted((root / package).rglob("*.py")):
             digest.update(file.read_bytes())
-    return digest.hexdigest()
+    return f"{version()}+{digest.hexdigest()[:12]}"

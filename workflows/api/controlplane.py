@@ -13,7 +13,6 @@ from workflows.api import plane_mistakes
 from workflows.api.meta import Condition, Meta, Model, find_condition, is_condition_true
 from workflows.api.plane_spec import ControlPlaneSpec, Database, NamespaceAssignment, SecretKeyRef, is_empty
 from workflows.api.prefixes import matching_entry_names
-from workflows.api.replay import replayed
 from workflows.api.tenant_store import TENANT_STORE
 
 ADMIN_CREDENTIAL_READY = "AdminCredentialReady"
@@ -71,7 +70,6 @@ class ControlPlane(Model):
     for_new_order: bool = Field(False, exclude_if=is_empty)
 
     @property
-    @replayed
     def namespace(self) -> str:
         return self.metadata.namespace
 
@@ -248,7 +246,6 @@ class ControlPlane(Model):
         status = self.status.model_copy(update={"conditions": conditions})
         return self.model_copy(update={"metadata": meta, "status": status})
 
-    @replayed
     def assignment(self, namespace: str, cluster: str) -> NamespaceAssignment | None:
         """Returns the entry of `spec.namespaceAssignments` that applies to this namespace on this cluster, or None."""
         for name in matching_entry_names(namespace, self.namespace):
@@ -256,7 +253,6 @@ class ControlPlane(Model):
                 return entry
         return None
 
-    @replayed
     def entry_named(self, name: str, cluster: str) -> NamespaceAssignment | None:
         """Returns the first entry with exactly this namespace or prefix on this cluster. Later ones grant nothing."""
         return next((entry for entry in self.spec.namespace_assignments if entry.place == (name, cluster)), None)

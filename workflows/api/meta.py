@@ -10,8 +10,6 @@ from typing import Any, Self
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
-from .replay import replayed
-
 
 class Model(BaseModel):
     """The base of all models: frozen, with camelCase names in JSON, and without input values in its errors."""
@@ -21,7 +19,6 @@ class Model(BaseModel):
     )
 
     @classmethod
-    @replayed
     def model_validate(cls, obj: Any, *, by_name: bool | None = False, **options: Any) -> Self:
         """Parses a manifest by its API names alone, so that `allowed_roles` is not read as `allowedRoles`.
 

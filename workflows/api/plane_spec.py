@@ -7,12 +7,10 @@ from typing import Any
 from pydantic import ConfigDict, Field, model_validator
 
 from workflows.api.meta import Model
-from workflows.api.replay import replayed
 
 _MOST_KEYS_SHOWN = 5
 
 
-@replayed
 def is_empty(value: object) -> bool:
     """True for the default of the value's type. It is then not serialized, because every step's input has the spec."""
     return value == type(value)()
@@ -121,7 +119,6 @@ class Services(Model):
 
     @model_validator(mode="before")
     @classmethod
-    @replayed
     def _only_namespaces(cls, raw: Any) -> Any:
         if not isinstance(raw, dict):
             return raw
@@ -233,7 +230,6 @@ class Quotas(Model):
     network: dict[str, int] = Field(default_factory=dict)
 
     @property
-    @replayed
     def by_service(self) -> QuotaValues:
         """The limits of the services that have any."""
         return {service: limits for service, limits in self if limits}
@@ -281,7 +277,6 @@ class NamespaceAssignment(AssignmentFields):
         return f"an invalid value ({self.invalid})" if self.invalid else describe_unknown_keys(self.unknown_keys)
 
     @property
-    @replayed
     def place(self) -> tuple[str, str]:
         """The assigned namespace and its cluster's name, which is "" for the management cluster."""
         return self.namespace, self.target_cluster_ref.name

@@ -5,17 +5,13 @@ An assignment names one namespace, or a prefix such as `pr-*`. Only one entry ap
 
 from __future__ import annotations
 
-from workflows.api.replay import replayed
-
 WILDCARD = "-*"
 
 
-@replayed
 def is_prefix(name: str) -> bool:
     return name.endswith(WILDCARD)
 
 
-@replayed
 def matching_entry_names(namespace: str, plane_namespace: str) -> list[str]:
     """Returns the names under which an entry applies to the namespace, in order of precedence.
 

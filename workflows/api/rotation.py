@@ -11,7 +11,6 @@ from pydantic import AfterValidator, BeforeValidator, Field
 
 from workflows.api.durations import total_seconds
 from workflows.api.meta import Model
-from workflows.api.replay import replayed
 from workflows.api.requests import LiveCredential
 
 _GO_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
@@ -42,7 +41,6 @@ def _parse_go_duration(value: Any) -> Any:
     return timedelta(seconds=round(seconds))
 
 
-@replayed
 def whole_seconds(time: datetime) -> datetime:
     return time.astimezone(UTC).replace(microsecond=0)
 
@@ -99,7 +97,6 @@ class CredentialStatus(Model):
     previous_delete_at: Time | None = Field(None, alias="previousCredentialDeleteAt")
     revoked_generation: int | None = None
 
-    @replayed
     def live(self) -> LiveCredential:
         return LiveCredential(
             generation=self.generation or 0,

@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from workflows.api.controlplane import REFERENCE_FINALIZER, ControlPlane, parse_plane_without_entries
-from workflows.api.replay import replayed
 from workflows.controlplane import reasons
 from workflows.declaration.references import Spec
 from workflows.reconcile import conditions, settings
@@ -51,7 +50,6 @@ def has_our_status(plane: Body) -> bool:
     return reported and is_manageable(plane)
 
 
-@replayed
 def has_only_infrastructure(spec: Spec) -> bool:
     """True for a ControlPlane with a database or a broker, and without a Keystone."""
     if "keystone" in (spec.get("services") or {}):

@@ -6,8 +6,6 @@ hold. It repeats them all in one activity, which is named after the compensation
 activity, however many compensations have finished.
 
 Each activity receives the outcome of the previous one and adds to it.
-
-Temporal replays this module, so an edit can break running workflows. See `workflows.api.replay`.
 """
 
 from __future__ import annotations

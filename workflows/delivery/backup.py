@@ -18,7 +18,6 @@ from datetime import datetime
 from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET, SECRET
 from workflows.api.meta import Condition, is_condition_true
-from workflows.api.replay import replayed
 from workflows.children.manifests import ChildManifests
 from workflows.children.state import ChildState, Phase, decide_against_manifest, has_data
 from workflows.delivery import pending_backup, secret
@@ -53,7 +52,6 @@ class SecretLayout:
     path: str
     waiting_reason: str
 
-    @replayed
     def skipped_verdict(self, blocker: Verdict) -> Verdict:
         """Returns `DeliveryReady` for a delivery that is skipped because the condition `blocker` is False."""
         message = f"There is nothing to deliver while {blocker.type} reads {blocker.reason}."

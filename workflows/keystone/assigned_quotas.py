@@ -3,8 +3,6 @@
 A tenant chooses its projects' names, so a name alone must not select another project's entry in `projectQuotas`. A name
 that is in `allowedProjects` therefore stands only for that ID, and a prefix, which many namespaces share, has no such
 entries.
-
-Temporal replays this module, so an edit can break running workflows. See `workflows.api.replay`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Concurrent execution for workflows and steps.
-
-Temporal replays this module, so an edit can break running workflows. See `workflows.api.replay`.
-"""
+"""Concurrent execution for workflows and steps."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """Computes the patch that merges our conditions and fields into an order's live status.
 
 An unchanged status is not written, because that would wake every watch on the order.
-
-Temporal replays this module, so an edit can break running workflows. See `workflows.api.replay`.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The input, result and workflow state of an inspection, which checks for drift at a resync.
 
 `workflows.declaration.inspection` explains how a kind declares one.
-
-Temporal replays this module, so an edit can break running workflows. See `workflows.api.replay`.
 """
 
 from __future__ import annotations
@@ -20,8 +18,8 @@ from workflows.reconcile.verdict import Outcome, Verdict
 class InspectionState(Model):
     """The state of an order's inspections. One inspection may take several runs of its activity.
 
-    The findings are stored on the children, so they outlast a loss of this state. In stored histories, the fields that
-    hold this state are named `question`.
+    The findings are stored on the children, so they outlast a loss of this state. Payloads have it under the key
+    `question`, which a worker of 0.9.0 requires.
 
     wanted         a resync has arrived since the last inspection began
     id             identifies the open inspection; empty between inspections

@@ -7,7 +7,6 @@ import unicodedata
 from collections.abc import Mapping
 from functools import lru_cache
 
-from workflows.api.replay import replayed
 from workflows.reconcile.order import OrderRef
 
 LONGEST_PROJECT_NAME = 64
@@ -55,7 +54,6 @@ def order_from_labels(kind: str, labels: Mapping[str, str], *, management_only: 
 
 # Cache the results, because every decision normalizes the same few names.
 @lru_cache(maxsize=1024)
-@replayed
 def keystone_name_key(name: str) -> str:
     """The name as Keystone's identity tables compare it (`*_general_ci`): without case, accents and trailing spaces.
 
@@ -100,7 +98,6 @@ def claim_name(plane: str, kind: str, scope: str, name: str, *, case_sensitive: 
     return f"c5c3-claim-{hashlib.sha256(identity.encode()).hexdigest()[:40]}"
 
 
-@replayed
 def fairness_key(order: OrderRef, *, is_assigned: bool) -> str:
     """Returns the key by which tenants take turns, in the watcher and in Temporal: `namespace` or `namespace@cluster`.
 
@@ -112,7 +109,6 @@ def fairness_key(order: OrderRef, *, is_assigned: bool) -> str:
     return key if len(key.encode()) <= 64 else hashlib.sha256(key.encode()).hexdigest()
 
 
-@replayed
 def truncate_to_bytes(text: str, limit: int = 180) -> str:
     """Truncates to `limit` bytes. The server rejects oversized texts such as summaries, which would stall the run."""
     raw = text.encode()

@@ -9,8 +9,6 @@ last write.
 Some checks need a full reconciliation: the retry after an error, or a repeated write such as a new probe for a name
 that is taken. Their backoff grows with the age of the problem, so that a forgotten order stays below 500 billed actions
 a day. It does not grow while the order wakes a failing controller (`workflows.children.waking`).
-
-Temporal replays this module, so an edit can break running workflows. See `workflows.api.replay`.
 """
 
 from __future__ import annotations

@@ -7,7 +7,6 @@ import re
 from datetime import UTC, datetime
 
 from workflows.api.durations import total_seconds
-from workflows.api.replay import replayed
 
 _COUNT = "[0-9]{1,15}"
 """Long enough for any duration. Bounded because the input is untrusted and `int` rejects thousands of digits."""
@@ -28,7 +27,6 @@ def parse_duration_seconds(value: object) -> int | None:
     return None if total is None else int(total)
 
 
-@replayed
 def exponential_backoff(initial_seconds: float, times: int, max_seconds: float) -> float:
     """Returns `initial_seconds` doubled this many times, at most `max_seconds`.
 
@@ -47,7 +45,6 @@ def earliest_future_time(now: datetime, *dates: datetime | None) -> datetime | N
     return min((date for date in dates if date is not None and date > now), default=None)
 
 
-@replayed
 def rfc3339(moment: datetime) -> str:
     """Formats the time as Kubernetes does, in UTC and whole seconds."""
     return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

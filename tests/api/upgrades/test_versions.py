@@ -7,10 +7,13 @@ import asyncio
 import pytest
 
 from tests.support.upgrades.rollout import Rollout
-from tests.support.upgrades.states import all_come_out, in_every_state, one_is_in_a_step, signalling, touched
-from tests.support.waiting import until
-from workflows.reconcile.order import CHANGED
-from workflows.run.loop import MANY_SIGNALS
+from tests.support.upgrades.states import (
+    all_come_out,
+    all_move_to,
+    in_every_state,
+    one_is_in_a_step,
+    touched,
+)
 
 pytestmark = pytest.mark.timeout(420)
 
@@ -30,7 +33,7 @@ async def test_worker_version_gets_no_order_until_it_is_current_and_then_gets_al
         await rollout.becomes_ready(early)
     orders = await in_every_state(rollout)
 
-    second = await rollout.worker("2", "guarded")
+    second = await rollout.worker("2", later=True)
     await second.logs("receives no orders, because version 1 is current")
     await touched(rollout, early)
     assert set(await rollout.served_by(early)) == {"1"}
@@ -38,24 +41,10 @@ async def test_worker_version_gets_no_order_until_it_is_current_and_then_gets_al
     await rollout.make_current(second)
     await rollout.leave(first)
     await all_come_out(rollout, orders)
-    await touched(rollout, *orders.living)
-    for ref in orders.living:
-        assert (await rollout.served_by(ref))[-1] == "2"
-        assert not await rollout.patched(ref), "a run that has passed without the new step goes on without it"
+    await all_move_to("2", rollout, early, *orders.living)
 
-    # Runs that begin under the new version take its path, whether continued as new, handed over or started.
-    handle = rollout.client.get_workflow_handle(early.workflow_id)
-    run = (await handle.describe()).run_id
-    await asyncio.gather(*(handle.signal(CHANGED) for _ in range(MANY_SIGNALS + 1)))
     await world.delete(late := orders.living[1])  # K-ORC is not running, so the teardown waits
     fresh = await world.order("fresh")
-
-    async def all_patched() -> bool:
-        return all([await rollout.patched(ref) for ref in (early, late, fresh)])
-
-    await until(all_patched)
-    assert (await handle.describe()).run_id != run
-    assert set(await rollout.served_by(early)) == {"2"}
     async with world.korc.playing():
         await rollout.becomes_ready(fresh)
         await rollout.gone(late)
@@ -70,7 +59,7 @@ async def test_ramping_splits_orders_between_versions_and_killing_the_old_one_lo
     first = await rollout.worker("1")
     await rollout.make_current(first)
     old = await in_every_state(rollout)
-    second = await rollout.worker("2", "guarded")
+    second = await rollout.worker("2", later=True)
     await second.logs("receives no orders")
     await rollout.ramp("2", 50)
     await second.logs("is ramping: it receives 50% of the orders", 60)
@@ -86,15 +75,13 @@ async def test_ramping_splits_orders_between_versions_and_killing_the_old_one_lo
     await first.kill()  # mid-step, if this worker serves `late`
     async with world.korc.playing():
         await rollout.becomes_ready(late)
-        await touched(rollout, *old.living, *new)
-    for ref in (*old.living, *new, late):
-        assert (await rollout.served_by(ref))[-1] == "2"
+        await all_move_to("2", rollout, *old.living, *new, late)
     assert await rollout.failures() == []
 
 
 @pytest.mark.prove
 @pytest.mark.row("T06")
-async def test_runs_failed_by_an_incompatible_release_or_its_rollback_are_replaced(
+async def test_runs_are_replaced_without_failing_after_an_upgrade_and_a_rollback(
     rollout: Rollout,
 ) -> None:
     world = rollout.world
@@ -102,48 +89,38 @@ async def test_runs_failed_by_an_incompatible_release_or_its_rollback_are_replac
     first = await rollout.worker("1")
     await rollout.make_current(first)
     orders = await in_every_state(rollout)
-    second = await rollout.worker("2", "unguarded")
+    second = await rollout.worker("2", later=True)
     await one_is_in_a_step(rollout, orders)
     await rollout.make_current(second)
     await rollout.leave(first)
     await all_come_out(rollout, orders)
-    failed = await rollout.failures()
-    assert failed
-    assert all(each.startswith("[TMPRL1100] Nondeterminism") for each in failed)
+    await all_move_to("2", rollout, *orders.living)
     third = await rollout.worker("1")
     await rollout.make_current(third)
     await rollout.leave(second)
     async with world.korc.playing():
-        await signalling(rollout, *orders.living)
-
-        async def passed_again() -> bool:
-            return all([(await rollout.served_by(ref))[-1:] == ["1"] for ref in orders.living])
-
-        await until(passed_again, seconds=90)
+        await all_move_to("1", rollout, *orders.living)
         await rollout.becomes_ready(*orders.living)
-    assert all(each.startswith("[TMPRL1100] Nondeterminism") for each in await rollout.failures())
+    assert await rollout.failures() == []
 
 
 @pytest.mark.row("T06")
 async def test_two_unversioned_releases_serve_side_by_side_in_a_rolling_update(rollout: Rollout) -> None:
-    """Like a rolling update. A run advanced by the later release may move to the earlier one and fail there."""
+    """Like a rolling update. A run may move between the releases, and is replaced each time."""
     world = rollout.world
     await world.plane()
     first = await rollout.worker()
     orders = await in_every_state(rollout)
-    await rollout.worker(release="guarded")
+    await rollout.worker(later=True)
     await one_is_in_a_step(rollout, orders)
     async with world.korc.playing():
         new = [await world.order(f"new-{number}") for number in range(8)]
         await rollout.becomes_ready(*new)
-        await signalling(rollout, *new)
         await rollout.leave(first)
         await rollout.becomes_ready(*orders.living, *new, await world.order("late"))
         await rollout.gone(orders.dying)
-        await touched(rollout, *orders.living)
-    failed = await rollout.failures()
-    print(f"{len(failed)} runs failed and came back")
-    assert all(each.startswith("[TMPRL1100] Nondeterminism") for each in failed)
+        await all_move_to("later", rollout, *orders.living, *new)
+    assert await rollout.failures() == []
 
 
 @pytest.mark.row("T06")
@@ -152,12 +129,10 @@ async def test_orders_move_from_unversioned_workers_to_a_versioned_worker(rollou
     await world.plane()
     first = await rollout.worker()
     orders = await in_every_state(rollout)
-    second = await rollout.worker("2", "guarded")
+    second = await rollout.worker("2", later=True)
     await one_is_in_a_step(rollout, orders)
     await rollout.make_current(second)
     await rollout.leave(first)
     await all_come_out(rollout, orders)
-    await touched(rollout, *orders.living)
-    for ref in orders.living:
-        assert (await rollout.served_by(ref))[-1] == "2"
+    await all_move_to("2", rollout, *orders.living)
     assert await rollout.failures() == []

@@ -56,10 +56,10 @@ class Real(Mine):
         super().__init__(namespace)
         self._through = through
 
-    async def send_signal(self, ref: OrderRef, tenant: str | None) -> str:
+    async def send_signal(self, ref: OrderRef, tenant: str | None, *, replace: bool = False) -> str:
         if ref.namespace in self.namespaces:
-            await self._through.send_signal(ref, tenant)
-        return await super().send_signal(ref, tenant)
+            await self._through.send_signal(ref, tenant, replace=replace)
+        return await super().send_signal(ref, tenant, replace=replace)
 
     async def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
         async for ref in self._through.open_runs(kind):

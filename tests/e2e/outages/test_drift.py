@@ -148,7 +148,7 @@ async def test_resync_of_an_unchanged_order_costs_few_temporal_actions(real_stac
     orders = [*tenant_orders(real_stack, unique("idle"), "team-a"), service]
     credentials = await credentials_when_ready(orders)
     for order in orders:
-        await order.handle.signal("resync")  # the first one also records the workflow's patches
+        await order.handle.signal("resync")
     await asyncio.sleep(NEXT_KEYSTONE_CHECK)
     spent = {order.body["kind"]: await cost_of_resync(order) for order in orders}
     print(spent)

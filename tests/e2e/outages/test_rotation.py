@@ -16,7 +16,7 @@ from tests.support.stack.services import (
 )
 from tests.support.stack.stage import Stage, until
 from tests.support.stack.tenants import Tenants
-from workflows.keystoneservice.workflow import Rotated
+from workflows.run.results import Rotated
 
 pytestmark = pytest.mark.timeout(600)
 Register = Callable[..., Service]

@@ -20,7 +20,8 @@ from tests.support.waiting import until
 from workflows.reconcile import payloads, retries
 from workflows.reconcile.order import CHANGED, RESYNC
 from workflows.reconcile.payloads import PollInput
-from workflows.run.state import Described, RunState
+from workflows.run.results import Described
+from workflows.run.state import RunState
 
 _CLOCK = (
     EventType.EVENT_TYPE_WORKFLOW_EXECUTION_TIME_SKIPPING_TRANSITIONED,

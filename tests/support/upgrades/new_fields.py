@@ -1,4 +1,4 @@
-"""Orders with the fields that 0.2.0 lacks, and that its CRDs drop in a rollback."""
+"""Orders with the fields that 0.2.0 lacks."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
-from tests.support.stack.stage import Object, Plane, Stage, condition, unique, until
+from tests.support.stack.stage import Object, Plane, Stage, unique
 from tests.support.stack.tenants import Ordered, Tenant
 from tests.support.upgrades.installing import CHECKOUT
 from tests.support.upgrades.proof import acts
@@ -14,16 +14,15 @@ from tests.support.upgrades.proof import acts
 
 @dataclass
 class NewFields:
-    """`team` works in the project `existing`, which was made by hand. Both other orders have retained projects."""
+    """`team` works in the project `existing`, which was made by hand. The project of `kept` is retained."""
 
     stage: Stage
     team: Tenant
     existing: Object
     kept: Ordered
-    deleted: Ordered
 
     async def apply(self) -> None:
-        """Applies the consent and the orders, as Git does again after the next upgrade."""
+        """Applies the consent and the orders."""
         plane = self.team.plane
         consent = ["--project", self.existing["name"], "--project-id", self.existing["id"]]
         await CHECKOUT.run(self.stage, "plane", "assign", f"{plane.namespace}/{plane.name}", "team-a", *consent)
@@ -35,33 +34,23 @@ class NewFields:
         await acts(self.kept)
         assert await self.team.credential.logs_in()
 
-    async def delete_a_retained_project(self) -> None:
-        """Release 0.2.0 has to leave the project, although it no longer sees `deletionPolicy`."""
-        await until(self.deleted.live, lambda live: "deletionPolicy" not in live["spec"])
-        await acts(self.kept)
-        await until(self.team.project.live, lambda live: condition(live, "Ready")["status"] == "False")
-        assert await self.team.credential.logs_in()
-        await self.deleted.delete()
-        await self.deleted.gone()
-        self.team.orders.remove(self.deleted)
-
 
 @asynccontextmanager
 async def new_fields(stage: Stage, plane: Plane) -> AsyncIterator[NewFields]:
-    """After the block the orders are deleted, and all three projects have to be exactly as they were at its start."""
+    """After the block the orders are deleted, and both projects have to be exactly as they were at its start."""
     api = stage.keystone
     team = Tenant(stage, unique("existing"), plane=plane)
     existing = await api.create("projects", name=team.name, domain_id="default", description="By hand", tags=["old"])
     team.project.spec["existing"] = True
     retained = {"deletionPolicy": "Retain", "description": "Ordered"}
-    kept, deleted = (team.order("KeystoneProject", unique("retained"), **retained) for _ in range(2))
-    names = (team.name, kept.name, deleted.name)
+    kept = team.order("KeystoneProject", unique("retained"), **retained)
+    names = (team.name, kept.name)
 
     async def rows() -> list[Object]:
         return [row for name in names for row in await api.projects(name=name)]
 
     try:
-        orders = NewFields(stage, team, existing, kept, deleted)
+        orders = NewFields(stage, team, existing, kept)
         await orders.apply()
         before = await rows()
         assert len(before) == len(names)

@@ -165,15 +165,15 @@ class Installation:
                 assert live["metadata"]["annotations"]["c5c3.io/keystone-id"] == live["status"]["id"]
 
     async def resync_all(self) -> None:
-        """Each run answers an update. Temporal lets no worker fail such a run, so it has to be replayable."""
+        """Each run answers an update. Temporal lets no worker fail such a run, so a rollback has to restart it."""
         results = await asyncio.gather(*(order.resync() for order in self.orders))
         for order, result in zip(self.served, results, strict=False):
             assert result["ready"], (order.workflow_id, result)
 
-    async def restarted_runs(self, more: Iterable[Placed]) -> list[str]:
+    async def failed_runs(self, more: Iterable[Placed]) -> list[str]:
         """The runs of these orders and of `more` that a worker could not replay."""
         runs = [run for order in (*self.orders, *more) for run in await order.runs()]
-        return [run.id for run in runs if run.status.name in ("FAILED", "TERMINATED")]
+        return [run.id for run in runs if run.status.name == "FAILED"]
 
     async def delete_all(self) -> None:
         """Deletes the orders but for the plane. Nothing may be left of them on a cluster, and no login may work."""

@@ -1,4 +1,4 @@
-"""KeystoneProject in a hypothetical later release: one more step, with and without `workflow.patched`."""
+"""KeystoneProject in a hypothetical later release: one more step, so it cannot replay our histories."""
 
 from __future__ import annotations
 
@@ -11,48 +11,10 @@ with workflow.unsafe.imports_passed_through():
     from workflows.reconcile import payloads
     from workflows.run.state import RunState
 
-PATCH = "examine-first"
-
 
 @workflow.defn(name="KeystoneProject", failure_exception_types=[workflow.NondeterminismError])
-class Guarded(KeystoneProject):
-    """Examines before it admits, unless the run has already reconciled without that step."""
-
-    @workflow.init
-    def __init__(self, run_state: RunState | None = None) -> None:
-        super().__init__(run_state)
-
-    @workflow.run
-    async def run(self, run_state: RunState | None = None) -> None:
-        await super().run(run_state)
-
-    async def reconcile(self) -> None:
-        if workflow.patched(PATCH):
-            await self.step(payloads.EXAMINE, self.ref, "examine first")
-        await super().reconcile()
-
-
-@workflow.defn(name="KeystoneProjectTeardown", failure_exception_types=[workflow.NondeterminismError])
-class GuardedTeardown(KeystoneProjectTeardown):
-    """Examines twice."""
-
-    @workflow.init
-    def __init__(self, run_state: RunState | None = None) -> None:
-        super().__init__(run_state)
-
-    @workflow.run
-    async def run(self, run_state: RunState | None = None) -> None:
-        await super().run(run_state)
-
-    async def reconcile(self) -> None:
-        if workflow.patched(PATCH):
-            await self.step(payloads.EXAMINE, self.ref, "examine first")
-        await super().reconcile()
-
-
-@workflow.defn(name="KeystoneProject", failure_exception_types=[workflow.NondeterminismError])
-class Unguarded(KeystoneProject):
-    """Examines before it admits, regardless of the run's history."""
+class Later(KeystoneProject):
+    """Examines before it admits."""
 
     @workflow.init
     def __init__(self, run_state: RunState | None = None) -> None:
@@ -68,8 +30,8 @@ class Unguarded(KeystoneProject):
 
 
 @workflow.defn(name="KeystoneProjectTeardown", failure_exception_types=[workflow.NondeterminismError])
-class UnguardedTeardown(KeystoneProjectTeardown):
-    """Admits before it examines, regardless of the run's history."""
+class LaterTeardown(KeystoneProjectTeardown):
+    """Admits before it examines."""
 
     @workflow.init
     def __init__(self, run_state: RunState | None = None) -> None:

@@ -22,7 +22,6 @@ from activities.clients.kube.cluster import Object
 from deploy.local import kube
 from tests.support.programs import Product
 from tests.support.temporal import temporal_program
-from tests.support.upgrades.releases import PATCH
 from tests.support.worker.program import Program, free_port
 from tests.support.world import World
 from workflows.keystoneproject import reasons
@@ -58,11 +57,11 @@ class Rollout(Product):
         await program.wait_for_readyz(200)
         return program
 
-    async def worker(self, build: str = "", release: str = "", **more: str) -> Program:
-        """Starts a worker and waits until it is ready. `build` is its version; `release` selects its workflows."""
+    async def worker(self, build: str = "", *, later: bool = False, **more: str) -> Program:
+        """Starts a worker and waits until it is ready. `build` is its version; `later` changes its workflows."""
         if build:
             more |= {"TEMPORAL_DEPLOYMENT_NAME": self.deployment, "TEMPORAL_WORKER_BUILD_ID": build}
-        return await self.launch("tests.support.upgrades.release" if release else "worker", RELEASE=release, **more)
+        return await self.launch("tests.support.upgrades.release" if later else "worker", **more)
 
     async def make_current(self, worker: Program) -> None:
         """Makes the version current, as the worker's log instructs."""
@@ -106,14 +105,10 @@ class Rollout(Product):
         """The build that completed each workflow task of the current run, in order."""
         return [
             event.workflow_task_completed_event_attributes.deployment_version.build_id
+            or event.workflow_task_completed_event_attributes.worker_version.build_id
             for event in await self.recorded(ref)
             if event.event_type == EventType.EVENT_TYPE_WORKFLOW_TASK_COMPLETED
         ]
-
-    async def patched(self, ref: OrderRef) -> bool:
-        """True if the current run took the later release's path. The product's own patches leave markers too."""
-        markers = [event.marker_recorded_event_attributes for event in await self.recorded(ref)]
-        return any(PATCH.encode() in marker.SerializeToString() for marker in markers)
 
     async def failures(self) -> list[str]:
         """The failures of all failed runs of this test's orders."""

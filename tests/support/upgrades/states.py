@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from dataclasses import dataclass
+
+from temporalio.service import RPCError
 
 from tests.support.upgrades.rollout import Rollout
 from tests.support.waiting import reconciled, until
@@ -56,6 +59,19 @@ async def all_come_out(rollout: Rollout, orders: Orders) -> None:
 async def touched(rollout: Rollout, *refs: OrderRef) -> None:
     """Triggers a full reconciliation of each order."""
     await asyncio.gather(*(reconciled(rollout.client.get_workflow_handle(ref.workflow_id)) for ref in refs))
+
+
+async def all_move_to(build: str, rollout: Rollout, *refs: OrderRef) -> None:
+    """Signals the orders, and waits until each has a run that only this build has served."""
+    for ref in refs:
+        with suppress(RPCError):  # the run is being replaced
+            await signalling(rollout, ref)
+
+    async def moved() -> bool:
+        return all([set(await rollout.served_by(ref)) == {build} for ref in refs])
+
+    await until(moved, seconds=90)
+    await touched(rollout, *refs)
 
 
 async def signalling(rollout: Rollout, *refs: OrderRef) -> None:

@@ -137,11 +137,12 @@ class Recorder:
         self.queued = 0
         self.stopped: list[OrderRef] = []
         self.stuck: list[OrderRef] = []
+        self.replaced: list[OrderRef] = []
         self.resyncs: list[OrderRef] = []
         self.at_once = 0
         self.most_at_once = 0
 
-    async def send_signal(self, ref: OrderRef, tenant: str | None) -> str:
+    async def send_signal(self, ref: OrderRef, tenant: str | None, *, replace: bool = False) -> str:
         start = tenant is not None
         self.tries += 1
         self.at_once += 1
@@ -153,6 +154,8 @@ class Recorder:
             if ref == self.poison:
                 raise self.poisoned
             self.signals.append((time.monotonic(), ref, start))
+            if replace:
+                self.replaced.append(ref)
             return "rung" if start else "signalled"
         finally:
             self.at_once -= 1

@@ -160,10 +160,10 @@ class Mine(Recorder):
         super().__init__()
         self.namespaces = namespaces
 
-    async def send_signal(self, ref: OrderRef, tenant: str | None) -> str:
+    async def send_signal(self, ref: OrderRef, tenant: str | None, *, replace: bool = False) -> str:
         if tenant is not None and ref not in self.open:
             self.open.append(ref)
-        return await super().send_signal(ref, tenant) if ref.namespace in self.namespaces else "rung"
+        return await super().send_signal(ref, tenant, replace=replace) if ref.namespace in self.namespaces else "rung"
 
     def take(self) -> list[OrderRef]:
         """The signals since the last call."""

@@ -1,4 +1,4 @@
-"""A KeystoneProject whose steps come in another order, as a release without `workflow.patched` would bring it."""
+"""A KeystoneProject whose steps come in another order, so that it cannot replay our histories."""
 
 from __future__ import annotations
 

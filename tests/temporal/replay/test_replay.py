@@ -1,63 +1,103 @@
-"""Running orders survive a release: their histories replay, or the run fails and restarts."""
+"""Within a release, every history replays. A run that cannot be replayed fails and restarts."""
 
 from __future__ import annotations
 
 import asyncio
-import json
-import re
+from contextlib import ExitStack
+from dataclasses import replace
+from itertools import pairwise
 from unittest import mock
 
 import pytest
 from temporalio import workflow
 from temporalio.api.enums.v1 import EventType
+from temporalio.contrib.pydantic import pydantic_data_converter
+from temporalio.worker import Replayer
 
 from tests.support.flows.flow import Flow
-from tests.support.flows.replaying import STORED, replay, stored
+from tests.support.flows.lockouts import lockout_run
 from tests.support.flows.server import WORKFLOWS, Serve
 from tests.support.flows.world import FakeWorld, Stop, waiting
+from tests.support.sandbox import sandbox
 from tests.support.waiting import until
-from tests.temporal.replay import record
+from tests.temporal.replay import scenarios
 from tests.temporal.replay.changed import ChangedKeystoneProject
-from workflows.declaration.compensations import Compensations
+from tests.temporal.replay.scenarios import SCENARIOS, histories
+from worker.cli.explain import runs
+from worker.runtime.telemetry.tracing import Tracing
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.run.loop import MANY_SIGNALS
 
 CHANGED = (ChangedKeystoneProject, KeystoneProjectTeardown)
 
 
+async def replay(history, workflows=WORKFLOWS):
+    """Replays as the worker would, except that a mismatch does not fail the workflow.
+
+    With that option the replayer hangs (temporalio 1.35).
+    """
+    with ExitStack() as changed:
+        for each in workflows:
+            definition = replace(workflow._Definition.must_from_class(each), failure_exception_types=[])
+            changed.enter_context(mock.patch.object(each, "__temporal_workflow_definition", definition))
+        replayer = Replayer(
+            workflows=workflows,
+            workflow_runner=sandbox(),
+            data_converter=pydantic_data_converter,
+            interceptors=[Tracing()],
+        )
+        await asyncio.wait_for(replayer.replay_workflow(history), 120)
+
+
 @pytest.mark.row("T06")
-def test_stored_histories_cover_every_workflow_type_and_scenario() -> None:
-    types = {stored(path)[1]["workflowType"]["name"] for path in STORED}
-    assert types == {workflow._Definition.must_from_class(each).name for each in WORKFLOWS}
-    names = {re.sub(r"-\d+$", "", path.stem) for path in STORED}
-    assert names >= {way.__name__.replace("_", "-") for way in record.WAYS}
-    kinds = {event["eventType"] for path in STORED for event in json.loads(path.read_text())["events"]}
+@pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.__name__)
+async def test_every_run_of_a_scenario_replays_and_is_understood_by_explain(clock_env, scenario):
+    for history in await histories(clock_env, scenario):
+        await replay(history)
+        found = await runs.reconciliations_of(clock_env.client, history.events)
+        assert found or "activityTaskScheduled" not in history.to_json()
+        assert all(step.at <= after.at for one in found for step, after in pairwise(one.steps))
+
+
+@pytest.mark.row("T06")
+async def test_run_of_a_lockout_replays(clock_env):
+    await replay(await lockout_run(clock_env.client))
+
+
+@pytest.mark.row("T06")
+async def test_scenarios_cover_every_workflow_type(clock_env):
+    events = [event for each in SCENARIOS for history in await histories(clock_env, each) for event in history.events]
+    types = {event.workflow_execution_started_event_attributes.workflow_type.name for event in events}
+    assert types - {""} | {"Lockout"} == {workflow._Definition.must_from_class(each).name for each in WORKFLOWS}
+    kinds = {EventType.Name(event.event_type) for event in events}
     for name in ("TIMER_STARTED", "ACTIVITY_TASK_TIMED_OUT", "WORKFLOW_EXECUTION_CONTINUED_AS_NEW",
                  "WORKFLOW_EXECUTION_COMPLETED", "WORKFLOW_EXECUTION_UPDATE_COMPLETED", "ACTIVITY_TASK_FAILED",
                  "ACTIVITY_TASK_CANCEL_REQUESTED"):  # fmt: skip
         assert f"EVENT_TYPE_{name}" in kinds
 
 
-def test_no_stored_history_contains_host_names_or_local_paths() -> None:
-    for path in STORED:
-        assert not re.search(r"stackTrace|identity|/home/|/root/|/work/|site-packages|\d+@\w", path.read_text())
-
-
 @pytest.mark.row("T06")
-async def test_a_changed_step_order_is_noticed_by_a_replay() -> None:
-    history, _ = stored(record.FOLDER / "becomes-ready-1.json")
+async def test_a_changed_step_order_is_noticed_by_a_replay(clock_env) -> None:
+    history, *_ = await histories(clock_env, scenarios.becomes_ready)
     with pytest.raises(workflow.NondeterminismError):
         await replay(history, CHANGED)
 
 
-async def test_release_with_one_teardown_activity_does_not_mistake_the_first_compensation_for_it() -> None:
-    """After a rollback, it would otherwise remove the finalizer although the other compensations have not run."""
-    history, _ = stored(record.FOLDER / "compensates-a-database-2.json")
-    with (
-        mock.patch.object(Compensations, "reconcile", lambda self, _, inputs: self._execute("remove_database", inputs)),
-        pytest.raises(workflow.NondeterminismError, match="revoke_database_users"),
-    ):
-        await replay(history)
+async def test_explain_finds_the_reconciliations_in_a_history(clock_env) -> None:
+    async def reconciliations(scenario, run=0):
+        return await runs.reconciliations_of(clock_env.client, (await histories(clock_env, scenario))[run].events)
+
+    first, *_ = await reconciliations(scenarios.becomes_ready)
+    assert "workflow start" in first.causes
+    assert first.steps[0].name == "admit"
+    every = [step for one in await reconciliations(scenarios.is_frozen_and_troubled) for step in one.steps]
+    assert {"admit", "report", "settle"} <= {step.name for step in every}
+    assert any(step.failed and step.outcome for step in every), "a step that failed says with what"
+    assert any(step.name == "report" and step.outcome == "status written" for step in every)
+    assert any("NamespaceNotAssigned" in step.outcome for step in every if step.name == "admit")
+    torn = [step for one in await reconciliations(scenarios.is_deleted, 1) for step in one.steps]
+    assert torn[0].name == "examine"
+    assert any(step.outcome.startswith("remaining: ") for step in torn)
 
 
 async def failure_of(flow: Flow, run_id: str) -> str:

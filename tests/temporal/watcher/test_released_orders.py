@@ -26,9 +26,9 @@ class Passed(Recorder):
         super().__init__()
         self._through = through
 
-    async def send_signal(self, ref: OrderRef, tenant: str | None) -> str:
-        outcome = await self._through.send_signal(ref, tenant)
-        await super().send_signal(ref, tenant)
+    async def send_signal(self, ref: OrderRef, tenant: str | None, *, replace: bool = False) -> str:
+        outcome = await self._through.send_signal(ref, tenant, replace=replace)
+        await super().send_signal(ref, tenant, replace=replace)
         return outcome
 
 

@@ -179,6 +179,21 @@ async def test_stopped_runs_returns_each_cancelled_or_terminated_run_once(tempor
             assert not await returned()
 
 
+async def test_replaced_run_has_a_successor_and_is_not_returned_as_stopped(temporal_env: WorkflowEnvironment) -> None:
+    client, ref = temporal_env.client, fresh()
+    signaller = TemporalSignaller(client, QUEUE)
+    await signaller.send_signal(ref, TENANT)
+    await signaller.send_signal(ref, TENANT, replace=True)
+
+    async def statuses():
+        return {run.status.name async for run in client.list_workflows(f'WorkflowId = "{ref.workflow_id}"')}
+
+    await until(statuses, {"RUNNING", "TERMINATED"}.__eq__)
+    assert ref not in await signaller.stopped_runs()
+    await client.get_workflow_handle(ref.workflow_id).terminate()
+    await until(signaller.stopped_runs, lambda stopped: ref in stopped)
+
+
 async def test_queued_tasks_are_counted(temporal_env: WorkflowEnvironment) -> None:
     signaller = TemporalSignaller(temporal_env.client, "one-slow-worker")
     for _ in range(5):

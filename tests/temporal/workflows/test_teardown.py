@@ -19,7 +19,7 @@ from activities.projection.guard import WriteGuard
 from tests.support.flows.flow import Flow, let_step_time_out
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, Hook, Stop
-from tests.support.upgrades.releases import UnguardedTeardown
+from tests.support.upgrades.releases import LaterTeardown
 from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import KEYSTONE_PROJECT
@@ -423,7 +423,7 @@ async def test_retried_teardown_run_waits_for_the_steps_of_its_failed_attempt(se
     """The run failed on a replay mismatch, which its running steps do not notice."""
     world = FakeWorld("reborn-in-teardown")
     world.remove = FakeWorld.left(LEFT)
-    async with serve(world, workflows=(KeystoneProject, UnguardedTeardown)) as flow:
+    async with serve(world, workflows=(KeystoneProject, LaterTeardown)) as flow:
         world.delete()
         await flow.send_signal(run_state=RunState())
         await flow.settled()

@@ -14,7 +14,7 @@ from tests.support.flows.tenants import CredentialWorld, RotationWorld, TenantWo
 from tests.support.flows.world import Dictated
 from tests.support.waiting import until
 from workflows.credentialrotation.targets import false_verdict
-from workflows.run.state import Rotated
+from workflows.run.results import Rotated
 
 each_kind = pytest.mark.parametrize("made", [UserWorld, CredentialWorld, VhostWorld])
 

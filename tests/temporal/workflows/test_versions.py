@@ -5,9 +5,9 @@ These tests take seconds. tests/api/upgrades covers the same with processes and 
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import os
+import re
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
@@ -20,23 +20,24 @@ from temporalio.api.workflowservice.v1 import (
     SetWorkerDeploymentRampingVersionRequest,
 )
 from temporalio.client import Client, WorkflowExecutionStatus
+from temporalio.contrib.pydantic import pydantic_data_converter
+from temporalio.runtime import Runtime, TelemetryConfig
 from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
 from tests.support.flows.flow import Flow
 from tests.support.flows.world import FakeWorld, waiting
-from tests.support.upgrades.releases import PATCH, Guarded, GuardedTeardown, Unguarded, UnguardedTeardown
+from tests.support.upgrades.releases import Later, LaterTeardown
 from tests.support.waiting import until
 from worker import assembly, versions
 from worker.encryption import NONE
+from worker.runtime.telemetry.core_metrics import CoreMetrics
 from worker.runtime.temporal import data_converter
 from worker.settings import WorkerSettings
 from workflows.registry import REGISTRY
-from workflows.run.loop import MANY_SIGNALS
 
 FIRST = REGISTRY.workflows
-GUARDED = (Guarded, GuardedTeardown)
-UNGUARDED = (Unguarded, UnguardedTeardown)
+LATER = (Later, LaterTeardown)
 
 
 @dataclass
@@ -81,11 +82,6 @@ class Rollout:
             if event.HasField("workflow_task_completed_event_attributes")
         ]
 
-    async def patched(self) -> bool:
-        """True if the run has the marker of the later release's patch."""
-        markers = [event.marker_recorded_event_attributes for event in await self.flow.events()]
-        return any(PATCH.encode() in marker.SerializeToString() for marker in markers)
-
 
 async def once_it_polls(ask: Callable[[], Awaitable[object]]) -> None:
     async def taken() -> bool:
@@ -106,7 +102,7 @@ def rollout(clock_env: WorkflowEnvironment) -> Rollout:
 
 
 @pytest.mark.row("T06")
-async def test_waiting_order_moves_to_the_current_version_and_uses_its_code_after_continue_as_new(
+async def test_waiting_order_moves_to_the_current_version_in_a_new_run(
     rollout: Rollout,
 ) -> None:
     flow = rollout.flow
@@ -116,7 +112,7 @@ async def test_waiting_order_moves_to_the_current_version_and_uses_its_code_afte
         await flow.settled()
         level, words = await rollout.routing("1")
         assert (level, "is current" in words) == (logging.INFO, True)
-        async with rollout.version("2", GUARDED):
+        async with rollout.version("2", LATER):
             await rollout.ramp("2", 0)
             assert "is ramping: it receives 0% of the orders" in (await rollout.routing("2"))[1]
             await flow.resync_now()
@@ -128,38 +124,59 @@ async def test_waiting_order_moves_to_the_current_version_and_uses_its_code_afte
             level, words = await rollout.routing("1")
             assert level == logging.WARNING
             assert f"set-current-version --address {rollout.env.client.service_client.config.target_host}" in words
-    async with rollout.version("2", GUARDED):
+    async with rollout.version("2", LATER):
         rollout.world.find = rollout.world.provisioned()
+        await flow.send_signal()
+        await until(flow.handle.describe, lambda run: run.status == WorkflowExecutionStatus.TERMINATED)
+        await flow.send_signal()
         assert (await flow.resync_now()).ready
-        assert (await rollout.builds())[-1] == "2"
-        assert not await rollout.patched()
-        run = (await flow.handle.describe()).run_id
-        await asyncio.gather(*(flow.resync() for _ in range(MANY_SIGNALS + 1)))
-
-        async def begun_anew() -> bool:
-            return (await flow.handle.describe()).run_id != run and await rollout.patched()
-
-        await until(begun_anew)
         assert set(await rollout.builds()) == {"2"}
     await flow.stop()
 
 
 @pytest.mark.row("T06")
-async def test_incompatible_version_fails_the_run_and_a_new_run_takes_over(rollout: Rollout) -> None:
-    flow = rollout.flow
-    async with rollout.version("1", FIRST):
+@pytest.mark.parametrize("workflows", [FIRST, LATER], ids=["same commands", "other commands"])
+async def test_run_of_another_build_is_terminated_and_counts_as_no_failure(rollout, workflows, monkeypatch):
+    """`C5C3RunsFailing` is raised by the SDK's counters of failed workflows and of failed workflow tasks."""
+    flow, world = rollout.flow, rollout.world
+    settings = WorkerSettings(task_queue=rollout.queue)
+    async with assembly.build(rollout.env.client, settings, FIRST, world.activities()):
         await flow.send_signal()
-        await rollout.make_current("1")
         await flow.settled()
-        run = (await flow.handle.describe()).run_id
-    async with rollout.version("2", UNGUARDED):
-        await rollout.make_current("2")
-        rollout.world.find = rollout.world.provisioned()
+        await flow.resync_now()  # Temporal lets no worker fail a run that has answered an update
+    monkeypatch.setattr(assembly, "build_id", lambda: "later")
+    metrics = CoreMetrics()
+    client = await Client.connect(
+        rollout.env.client.service_client.config.target_host,
+        data_converter=pydantic_data_converter,
+        runtime=Runtime(telemetry=TelemetryConfig(metrics=metrics.config)),
+    )
+    world.calls.clear()
+    async with assembly.build(client, settings, workflows, world.activities()):
         await flow.send_signal()
-        await until(lambda: rollout.world.condition("Ready")["status"] == "True")
-    failed = (await flow.events(run))[-1].workflow_execution_failed_event_attributes
-    assert failed.failure.message.startswith("[TMPRL1100] Nondeterminism")
-    assert set(await rollout.builds()) == {"2"}
+        await until(flow.handle.describe, lambda run: run.status == WorkflowExecutionStatus.TERMINATED)
+        assert set(world.calls) <= {"settle"}
+        await flow.send_signal()
+        await flow.settled()
+    text = metrics.text().decode()
+    assert "temporal_workflow_task_execution_latency" in text
+    assert re.findall(r"^temporal_workflow_\w*failed.*", text, re.MULTILINE) == []
+    await flow.stop()
+
+
+@pytest.mark.row("T06")
+async def test_run_goes_on_after_a_restart_of_the_same_build(rollout):
+    flow = rollout.flow
+    for _ in range(2):
+        async with assembly.build(
+            rollout.env.client, WorkerSettings(task_queue=rollout.queue), FIRST, rollout.world.activities()
+        ):
+            await flow.send_signal()
+            await flow.resync_now()
+    assert (
+        sum(event.HasField("workflow_execution_update_completed_event_attributes") for event in await flow.events())
+        == 2
+    )
     await flow.stop()
 
 

@@ -9,19 +9,15 @@ import json
 import re
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from click.testing import CliRunner
 from rich.console import Console
-from temporalio.client import WorkflowHistory
-from temporalio.contrib.pydantic import pydantic_data_converter
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig
-from tests import ROOT
 from tests.support.order_summaries import order, raw
 from worker.cli.__main__ import main
 from worker.cli.cluster import kubeconfig, orders, rotations
@@ -29,14 +25,13 @@ from worker.cli.cluster.clients import CliClients, settings
 from worker.cli.doctor import doctor
 from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
 from worker.cli.doctor.installation.permissions import Permission, needed_on_management, needed_on_target
-from worker.cli.explain import children, printing, remedies, report, runs
+from worker.cli.explain import children, printing, remedies, report
 from worker.cli.listing import listing
 from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
 from workflows.reconcile.naming import order_from_labels, ownership_labels
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
-HISTORIES = ROOT / "tests" / "temporal" / "replay" / "histories"
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 REMEDIES = [row for chapter in remedies.chapters() for table in chapter.tables for row in table.reasons.values()]
 UNTRUE = ("ERROR", "FAILED", "COLLISION", "WAITING", "PROBING", "REFUSED", "NOT", "UNAVAILABLE", "RETRY", "REFERENCED")
@@ -203,34 +198,6 @@ def test_explain_shows_a_services_application_credential_instead_of_its_password
     live = {"credentialID": "c", "credentialGeneration": 5}
     found = rotations.credential_of({"account": {"passwordGeneration": 1, "applicationCredential": live}})
     assert found == rotations.credential_of(live)
-
-
-async def passes(name: str) -> list[runs.Reconciliation]:
-    text = (HISTORIES / f"{name}.json").read_text()
-    history = WorkflowHistory.from_json(json.loads(text)["events"][0]["workflowExecutionStartedEventAttributes"]["workflowId"], text)  # fmt: skip  # noqa: E501
-    client: Any = SimpleNamespace(data_converter=pydantic_data_converter)
-    return await runs.reconciliations_of(client, history.events)
-
-
-async def test_reconciliations_are_parsed_from_stored_histories() -> None:
-    """Uses the stored histories of the replay tests."""
-    (first, *_) = await passes("becomes-ready-1")
-    assert "workflow start" in first.causes
-    assert first.steps[0].name == "admit"
-    every = [step for one in await passes("is-frozen-and-troubled-1") for step in one.steps]
-    assert {"admit", "report", "settle"} <= {step.name for step in every}
-    assert any(step.failed and step.outcome for step in every), "a step that failed says with what"
-    assert any(step.name == "report" and step.outcome == "status written" for step in every)
-    assert any("NamespaceNotAssigned" in step.outcome for step in every if step.name == "admit")
-    torn = [step for one in await passes("is-deleted-2") for step in one.steps]
-    assert torn[0].name == "examine"
-    assert any(step.outcome.startswith("remaining: ") for step in torn)
-    for file in HISTORIES.glob("*.json"):
-        found = await passes(file.stem)
-        assert found or "activityTaskScheduled" not in file.read_text(), (
-            "only a run that has just begun has made no pass"
-        )
-        assert all(step.at <= after.at for one in found for step, after in zip(one.steps, one.steps[1:], strict=False))
 
 
 def test_ownership_labels_are_parsed_back_into_their_order() -> None:

@@ -22,8 +22,8 @@ from workflows.keystone import findings
 from workflows.reconcile.conditions import READY
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import Verdict
+from workflows.run.results import Described
 from workflows.run.schedule import ReconcileResult
-from workflows.run.state import Described
 
 _DETAIL_SECONDS = 2.0
 _POLL_SECONDS = 1.0

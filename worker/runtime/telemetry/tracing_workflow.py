@@ -2,8 +2,6 @@
 
 It creates no span, because a workflow's span would stay open for months. It imports only temporalio and the standard
 library, because it is replayed and the tests run it in the sandbox.
-
-Temporal replays this module, so an edit can break running workflows. See `workflows.api.replay`.
 """
 
 from __future__ import annotations

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, ClassVar
 
-from workflows.api.replay import replayed
 from workflows.api.rotation import CredentialStatus, Generation, Schedule
 from workflows.api.secret import SecretMetadata
 from workflows.api.validation import common
@@ -49,7 +48,6 @@ class RabbitMQVhostSpec(OrderSpec):
     secret: SecretMetadata | None = None
 
 
-@replayed
 def users_from_status(status: Mapping[str, Any]) -> CredentialStatus:
     """Reads the live and the previous broker user from an order's status."""
     return CredentialStatus.model_validate({field: status.get(name) for name, field in _FIELDS.items()}, by_name=True)

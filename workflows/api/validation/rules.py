@@ -1,8 +1,7 @@
 """The building blocks with which a spec's model repeats the rules of its CRD.
 
 A rule reads a JSON value as the API server does: it converts no types, and drops nulls and unknown keys. It returns
-only what is valid, and records a `Violation` for the rest. Unlike pydantic's parsing it never raises, so the models can
-still parse the old data in stored histories.
+only what is valid, and records a `Violation` for the rest. Unlike pydantic's parsing it never raises.
 
 Patterns must match the whole text, because Python's `$` also matches before a final newline. They avoid the
 shorthands for spaces, digits and letters, which include more characters in Python than in Go.

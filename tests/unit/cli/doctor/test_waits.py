@@ -11,7 +11,7 @@ from worker.cli.cluster.orders import Order, missed_turn, order_of
 from worker.cli.doctor.orders import waits
 from workflows.api.requests import ROTATE
 from workflows.registry import REGISTRY
-from workflows.run.state import Rotated
+from workflows.run.results import Rotated
 
 FROZEN = (
     "some orders are frozen, because their ControlPlane does not allow them."

@@ -61,8 +61,6 @@ from workflows.keystonecatalogentry import service_type
 from workflows.keystoneservice import identity, manifests, sweep, unsupported
 from workflows.keystoneservice.accounts.account import decide_account
 from workflows.keystoneservice.accounts.roles import decide_roles
-from workflows.keystoneservice.declared_blocks import outcome_without_activity
-from workflows.keystoneservice.kind import PROVISION_CATALOG
 from workflows.logins import passwords
 from workflows.reconcile.decision import WriteOperation
 
@@ -303,10 +301,3 @@ def test_leftover_claim_does_not_keep_the_import_of_another_project() -> None:
     wanted = account(project="new")
     claims = frozenset({manifests.project_claim(OWNER, wanted)})
     assert identity.former_identity(OWNER, wanted, seen(previous), claims).names == {previous.metadata.name}
-
-
-def test_replay_skips_an_undeclared_block_only_after_its_children_were_removed() -> None:
-    for status in ("True", "False"):
-        ready = {"type": "CatalogReady", "status": status, "observedGeneration": inputs().order.generation}
-        outcome = outcome_without_activity(PROVISION_CATALOG, inputs(status={"conditions": [ready]}).order)
-        assert (outcome is not None) is (status == "True")

@@ -34,9 +34,11 @@ async def installation() -> AsyncIterator[Installation]:
         yield server, cluster
 
 
-async def start(server: ScriptedApiServer, cluster: Cluster, release: str = "1", seconds: float = 70) -> list[str]:
+async def start(
+    server: ScriptedApiServer, cluster: Cluster, release: str = "1", seconds: float = 70, signaller=None
+) -> list[str]:
     """The signalled orders of a watcher that runs for this long. Temporal has all runs."""
-    signaller = Recorder()
+    signaller = signaller or Recorder()
     signaller.open = [ref(each["metadata"]["name"], each["metadata"]["namespace"]) for each in server.objects]
     signaller.open += [service() for _ in server.of("keystoneservices").objects]
     engine = Engine(
@@ -80,6 +82,16 @@ async def test_new_release_signals_all_orders_and_an_interrupted_start_resumes(i
     first = await start(*installation, release="2", seconds=5.5)
     assert 0 < len(first) < len(NAMES)
     assert {*first, *await start(*installation, release="2")} == set(NAMES)
+
+
+@clock.virtual
+async def test_only_a_change_of_release_replaces_the_runs_and_each_only_once(installation: Installation) -> None:
+    installation[0].objects[0]["status"]["conditions"][0]["status"] = "False"
+    for release, replaced in (("1", ""), ("1", ""), ("2", NAMES), ("2", "")):
+        signaller = Recorder()
+        signaller.stopped = [ref(name, name) for name in NAMES]  # these get a second signal
+        await start(*installation, release=release, signaller=signaller)
+        assert sorted(each.name for each in signaller.replaced) == list(replaced)
 
 
 @pytest.mark.parametrize("changed", ["secretstores", "secrets"])

@@ -1,22 +1,13 @@
-"""`python -m tests.temporal.replay.record [NAME...]`: records the stored histories, one scenario per path of an order.
-
-Run it after changing the step order under `workflow.patched`. Keep the older files, because running orders have such
-histories. Stored histories contain no machine names or stack traces.
-"""
+"""One scenario for each path of an order. `histories` runs one, and returns the histories of its runs."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import json
-import os
-import sys
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
-from typing import Any
 
-from temporalio.client import WorkflowUpdateFailedError
+from temporalio.client import WorkflowHistory, WorkflowUpdateFailedError
 from temporalio.common import RetryPolicy
 from temporalio.testing import WorkflowEnvironment
 
@@ -27,8 +18,7 @@ from tests.support.flows.databases import delivered as database_delivered
 from tests.support.flows.databases import there as database_there
 from tests.support.flows.databases import waits as database_waits
 from tests.support.flows.flow import Flow
-from tests.support.flows.lockouts import lockout_run
-from tests.support.flows.server import clock_server, serving
+from tests.support.flows.server import serving
 from tests.support.flows.services import ACCOUNT, ACCOUNT_WITH_CREDENTIAL, ServiceWorld, provisioned, waits
 from tests.support.flows.tenants import (
     AssignmentWorld,
@@ -43,7 +33,7 @@ from tests.support.flows.tenants import (
     VhostWorld,
 )
 from tests.support.flows.world import FakeWorld, Stop, slow_answer, waiting
-from tests.support.upgrades.releases import UnguardedTeardown
+from tests.support.upgrades.releases import LaterTeardown
 from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.keystone import membership
@@ -57,12 +47,8 @@ from workflows.reconcile.verdict import Verdict, not_ready
 from workflows.run.loop import MANY_SIGNALS
 from workflows.run.state import RunState
 
-FOLDER = Path(__file__).parent / "histories"
-
-_FAILED = "EVENT_TYPE_WORKFLOW_EXECUTION_FAILED"
-"""The last event of a run that this release cannot replay."""
-
-_DROPPED = frozenset({"identity", "stackTrace", "workerVersion"})
+Scenario = Callable[[Flow], Awaitable[None]]
+_FAILED = "workflow_execution_failed_event_attributes"
 
 
 async def becomes_ready(flow: Flow) -> None:
@@ -143,6 +129,7 @@ async def is_deleted(flow: Flow) -> None:
     world = flow.world
     await flow.send_signal()
     await flow.idle(1)
+    await flow.outlive_earlier_runs()
     world.delete()
     reason = membership.REFERENCED_BY_ASSIGNMENTS
     held = Verdict(
@@ -206,7 +193,7 @@ async def comes_back_in_teardown(flow: Flow) -> None:
     world = flow.world
     world.remove = FakeWorld.left("Project openstack/x to be gone")
     world.delete()
-    async with serving(flow.env, world, workflows=(KeystoneProject, UnguardedTeardown)) as other:
+    async with serving(flow.env, world, workflows=(KeystoneProject, LaterTeardown)) as other:
         await other.send_signal(run_state=RunState())
         await other.settled()
     limit, payloads.START_TO_CLOSE = payloads.START_TO_CLOSE, timedelta(seconds=3)
@@ -323,6 +310,7 @@ async def is_unregistered(flow: Flow) -> None:
     world = _service(flow)
     await flow.send_signal()
     await flow.idle(1)
+    await flow.outlive_earlier_runs()
     world.hold = {"nudge_account": (stop := Stop())}
     rotation = asyncio.create_task(flow.handle.execute_update("rotate"))
     await stop.reached()
@@ -457,7 +445,7 @@ async def _serves_without_a_finalizer(flow: Flow, waits: dict[int, str], date: d
     await flow.ended()
 
 
-TENANT_WAYS: dict[Callable[[Flow], Awaitable[None]], type[FakeWorld]] = {
+TENANT_SCENARIOS: dict[Scenario, type[FakeWorld]] = {
     is_annotated: CredentialWorld,
     orders_a_user: UserWorld,
     orders_a_role: AssignmentWorld,
@@ -510,6 +498,7 @@ async def drops_a_database(flow: Flow) -> None:
     await flow.send_signal()
     await flow.idle(1)
     world.remove = OpenBaoError('removing OpenBao database role "x": OpenBao answered 403', 403)
+    await flow.outlive_earlier_runs()
     world.delete()
     await flow.send_signal()
     await until(lambda: "removing OpenBao" in world.condition("Ready")["message"])
@@ -560,15 +549,15 @@ async def keeps_its_steps(flow: Flow) -> None:
         await flow.idle(passes)
 
 
-DATABASE_WAYS = (orders_a_database, drops_a_database, compensates_a_database)
-SERVICE_WAYS = (
+DATABASE_SCENARIOS = (orders_a_database, drops_a_database, compensates_a_database)
+SERVICE_SCENARIOS = (
     registers_and_rotates,
     registers_with_a_credential,
     looks_at_every_block,
     registers_with_trouble,
     is_unregistered,
 )
-WAYS: tuple[Callable[[Flow], Awaitable[None]], ...] = (
+SCENARIOS: tuple[Scenario, ...] = (
     becomes_ready,
     is_frozen_and_troubled,
     stays_ready_and_is_paused,
@@ -579,52 +568,31 @@ WAYS: tuple[Callable[[Flow], Awaitable[None]], ...] = (
     is_deleted_after_a_late_step,
     is_replaced_in_teardown,
     comes_back_in_teardown,
-    *SERVICE_WAYS,
-    *DATABASE_WAYS,
-    *TENANT_WAYS,
+    *SERVICE_SCENARIOS,
+    *DATABASE_SCENARIOS,
+    *TENANT_SCENARIOS,
 )
 
 
-async def record(env: WorkflowEnvironment, way: Callable[[Flow], Awaitable[None]]) -> None:
-    name = way.__name__.replace("_", "-")
-    made = ServiceWorld if way in SERVICE_WAYS else DatabaseWorld if way in DATABASE_WAYS else FakeWorld
-    async with serving(env, TENANT_WAYS.get(way, made)(name)) as flow:
-        await way(flow)
-        run_id: str | None = (await flow.handle.describe()).run_id
-        histories: list[dict[str, Any]] = []
-        while run_id:
-            handle = env.client.get_workflow_handle(flow.world.ref.workflow_id, run_id=run_id)
-            histories.insert(0, json.loads((await handle.fetch_history()).to_json()))
-            run_id = histories[0]["events"][0]["workflowExecutionStartedEventAttributes"].get("continuedExecutionRunId")
-        followed = [each for each in histories if each["events"][-1]["eventType"] != _FAILED]
-        for number, history in enumerate(followed, 1):
-            _store(f"{name}-{number}", history)
-        print(f"{name}: {len(histories)} run(s)")
-        await flow.stop()
+_recorded: dict[Scenario, list[WorkflowHistory]] = {}
 
 
-def _store(name: str, history: dict[str, Any]) -> None:
-    lines = (json.dumps(_bare(event), sort_keys=True, ensure_ascii=False) for event in history["events"])
-    (FOLDER / f"{name}.json").write_text('{"events": [\n' + ",\n".join(lines) + "\n]}\n")
+def world_of(scenario: Scenario) -> type[FakeWorld]:
+    if scenario in SERVICE_SCENARIOS:
+        return ServiceWorld
+    return DatabaseWorld if scenario in DATABASE_SCENARIOS else TENANT_SCENARIOS.get(scenario, FakeWorld)
 
 
-def _bare(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {key: _bare(inner) for key, inner in value.items() if key not in _DROPPED}
-    return [_bare(inner) for inner in value] if isinstance(value, list) else value
-
-
-async def main(names: list[str]) -> None:
-    FOLDER.mkdir(exist_ok=True)
-    async with clock_server() as env:
-        for way in WAYS:
-            if not names or way.__name__.replace("_", "-") in names:
-                await record(env, way)
-        if not names or "lockout" in names:
-            _store("lockout-1", json.loads((await lockout_run(env.client)).to_json()))
-
-
-if __name__ == "__main__":
-    asyncio.run(main(sys.argv[1:]))
-    sys.stdout.flush()
-    os._exit(0)
+async def histories(env: WorkflowEnvironment, scenario: Scenario) -> list[WorkflowHistory]:
+    """The oldest run comes first. A failed run is left out. Each scenario runs once in a process."""
+    if scenario not in _recorded:
+        async with serving(env, world_of(scenario)(scenario.__name__.replace("_", "-"))) as flow:
+            await scenario(flow)
+            run_id = (await flow.handle.describe()).run_id
+            runs = []
+            while run_id:
+                runs.insert(0, await env.client.get_workflow_handle(flow.handle.id, run_id=run_id).fetch_history())
+                run_id = runs[0].events[0].workflow_execution_started_event_attributes.continued_execution_run_id
+            await flow.stop()
+        _recorded[scenario] = [run for run in runs if not run.events[-1].HasField(_FAILED)]
+    return _recorded[scenario]

@@ -1,0 +1,73 @@
+"""Terminates a run that another build of the worker has begun, instead of replaying it.
+
+A run lasts one release, so workflow code can change without patches. After an upgrade, the watcher replaces every run,
+but a timer or a finished activity can bring an old run to a new worker first. A replay could then misread the history,
+or fail and raise an alert. The watcher restarts a terminated run within seconds, and all state is in the cluster.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from temporalio import workflow
+from temporalio.client import Client
+from temporalio.service import RPCError
+from temporalio.worker import (
+    ExecuteWorkflowInput,
+    Interceptor,
+    WorkflowInboundInterceptor,
+    WorkflowInterceptorClassInput,
+)
+
+from workflows.lockout import contract
+
+_TERMINATE_SECONDS = 1.5
+"""How long a workflow task waits for the termination. The SDK fails a task that blocks for two seconds."""
+
+_log = logging.getLogger("worker")
+
+
+class OutdatedRuns(Interceptor):
+    """`client` returns the worker's current client."""
+
+    def __init__(self, build_id: str, client: Callable[[], Client]) -> None:
+        self._build_id = build_id
+        self._client = client
+        self._loop = asyncio.get_running_loop()
+
+    def workflow_interceptor_class(self, input: WorkflowInterceptorClassInput) -> type[WorkflowInboundInterceptor]:
+        outdated_runs = self
+
+        class Check(WorkflowInboundInterceptor):
+            async def execute_workflow(self, input: ExecuteWorkflowInput) -> Any:
+                if outdated_runs.terminate_if_outdated(workflow.info()):
+                    # Issue no command, so that the run fails and restarts if the termination has not succeeded.
+                    await workflow.wait_condition(lambda: False)
+                return await super().execute_workflow(input)
+
+        return Check
+
+    def terminate_if_outdated(self, info: workflow.Info) -> bool:
+        """Returns True if another build has completed the run's first task. Call it in that task's replay."""
+        began_on = info.get_current_build_id()
+        if not workflow.unsafe.is_replaying() or began_on in ("", self._build_id):
+            return False
+        if info.workflow_type == contract.WORKFLOW:
+            # A lockout's run ends by itself within minutes, and terminating it would delay a revocation.
+            return False
+        # Block the task's thread, because the run would fail as soon as this task is answered.
+        terminating = asyncio.run_coroutine_threadsafe(self._terminate(info, began_on), self._loop)
+        with suppress(TimeoutError):
+            terminating.result(_TERMINATE_SECONDS)
+        return True
+
+    async def _terminate(self, info: workflow.Info, began_on: str) -> None:
+        handle = self._client().get_workflow_handle(info.workflow_id, run_id=info.run_id)
+        try:
+            await handle.terminate(reason=f"it began on build {began_on}, and is restarted on {self._build_id}")
+        except RPCError as error:
+            _log.debug("did not terminate the outdated run of %s: %s", info.workflow_id, error.message)
