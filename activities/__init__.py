@@ -1,1 +1,1 @@
-"""All I/O of the steps: the clients, reads and writes. The decisions are made in `workflows`."""
+"""Everything that the workflows call. docs/architecture.md describes the layers."""

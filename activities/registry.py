@@ -1,55 +1,46 @@
 """The modules whose functions implement the declarations of `workflows.registry`."""
 
-import activities.delivery.stores
-import activities.keystone.cutoffs
-import activities.keystone.removal
-import activities.keystone.resync
-import activities.kinds.controlplane
-import activities.kinds.credentialrotation
-import activities.kinds.keystoneapplicationcredential
-import activities.kinds.keystonecatalogentry
-import activities.kinds.keystoneproject
-import activities.kinds.keystoneroleassignment
-import activities.kinds.keystoneservice.account
-import activities.kinds.keystoneservice.catalog
-import activities.kinds.keystoneservice.publish
-import activities.kinds.keystoneuser
-import activities.kinds.mariadbdatabase.cutoff
-import activities.kinds.mariadbdatabase.delivery
-import activities.kinds.mariadbdatabase.provision
-import activities.kinds.mariadbdatabase.removal.access
-import activities.kinds.mariadbdatabase.removal.children
-import activities.kinds.mariadbdatabase.removal.data
-import activities.kinds.rabbitmqvhost.cutoff
-import activities.kinds.rabbitmqvhost.removal
-import activities.kinds.rabbitmqvhost.steps
-import activities.step.removal
-from activities import kinds
-from activities.step.functions import StepFunctions
+import activities.delivery.steps.stores
+import activities.engine.teardown
+import activities.keystone.steps.cutoffs
+import activities.keystone.steps.removal
+import activities.keystone.steps.resync
+import activities.kinds.controlplane.steps
+import activities.kinds.credentialrotation.steps
+import activities.kinds.keystoneapplicationcredential.steps
+import activities.kinds.keystonecatalogentry.steps
+import activities.kinds.keystoneproject.steps
+import activities.kinds.keystoneroleassignment.steps
+import activities.kinds.keystoneservice.steps.account
+import activities.kinds.keystoneservice.steps.catalog
+import activities.kinds.keystoneservice.steps.publish
+import activities.kinds.keystoneuser.steps
+import activities.kinds.mariadbdatabase.steps.delivery
+import activities.kinds.mariadbdatabase.steps.provision
+import activities.kinds.mariadbdatabase.teardown
+import activities.kinds.rabbitmqvhost.steps.provision
+import activities.kinds.rabbitmqvhost.teardown
+from activities.engine.functions import StepFunctions
 
 FUNCTIONS = StepFunctions(
-    activities.step.removal,
-    activities.delivery.stores,
-    activities.keystone.removal,
-    activities.keystone.cutoffs,
-    activities.keystone.resync,
-    kinds.controlplane,
-    kinds.keystoneproject,
-    kinds.keystoneuser,
-    kinds.keystoneroleassignment,
-    kinds.keystoneapplicationcredential,
-    kinds.keystoneservice.catalog,
-    kinds.keystoneservice.account,
-    kinds.keystoneservice.publish,
-    kinds.mariadbdatabase.provision,
-    kinds.mariadbdatabase.delivery,
-    kinds.mariadbdatabase.removal.access,
-    kinds.mariadbdatabase.removal.children,
-    kinds.mariadbdatabase.removal.data,
-    kinds.mariadbdatabase.cutoff,
-    kinds.keystonecatalogentry,
-    kinds.rabbitmqvhost.steps,
-    kinds.rabbitmqvhost.removal,
-    kinds.rabbitmqvhost.cutoff,
-    kinds.credentialrotation,
+    activities.delivery.steps.stores,
+    activities.engine.teardown,
+    activities.keystone.steps.cutoffs,
+    activities.keystone.steps.removal,
+    activities.keystone.steps.resync,
+    activities.kinds.controlplane.steps,
+    activities.kinds.credentialrotation.steps,
+    activities.kinds.keystoneapplicationcredential.steps,
+    activities.kinds.keystonecatalogentry.steps,
+    activities.kinds.keystoneproject.steps,
+    activities.kinds.keystoneroleassignment.steps,
+    activities.kinds.keystoneservice.steps.account,
+    activities.kinds.keystoneservice.steps.catalog,
+    activities.kinds.keystoneservice.steps.publish,
+    activities.kinds.keystoneuser.steps,
+    activities.kinds.mariadbdatabase.steps.delivery,
+    activities.kinds.mariadbdatabase.steps.provision,
+    activities.kinds.mariadbdatabase.teardown,
+    activities.kinds.rabbitmqvhost.steps.provision,
+    activities.kinds.rabbitmqvhost.teardown,
 )

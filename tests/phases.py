@@ -121,6 +121,9 @@ CHECK = (
         "pure",
         (
             "unit/workflows",
+            "unit/activities/api",
+            "unit/activities/delivery",
+            "unit/activities/keystone",
             *_files("unit/kinds", "declarations", "provision", "registry"),
             "unit/docs",
             "unit/interface/test_stored_texts.py",

@@ -146,9 +146,7 @@ def main() -> int:
     parser.add_argument("phases", nargs="*", help="run only these phases, or all `outages`, without the static checks")
     parser.add_argument("--keep-going", action="store_true", help="run every test, however many fail")
     parser.add_argument("--again", action="store_true", help="forget what these phases of `make prove` have proven")
-    kinds = sorted(
-        file.parent.name for file in ROOT.glob("workflows/*/workflow.py") if file.with_name("kind.py").exists()
-    )
+    kinds = sorted(file.parent.name for file in ROOT.glob("activities/kinds/*/kind.py"))
     parser.add_argument("--kind", type=str.lower, choices=kinds, help="run only the quick tests of this kind")
     given = parser.parse_args()
     if given.kind and (given.tier != "quick" or given.phases):

@@ -9,7 +9,7 @@ from watcher.settings import WatcherSettings
 from worker.runtime import start
 
 if TYPE_CHECKING:
-    from workflows.declaration.kind import Registry
+    from activities.api.declaration import Registry
 
 
 def main(

@@ -9,17 +9,17 @@ from __future__ import annotations
 import logging
 from functools import partial
 
+from activities.api.concurrency import run_concurrently
+from activities.api.declaration import Registry
+from activities.api.gates import install_command
+from activities.api.kinds import LEASE, SECRET, Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import REGISTRATION_LABEL
-from watcher.events.sources import sources_of
+from watcher.events.mapping import sources_of
 from watcher.leader import NAME
 from watcher.settings import WatcherSettings
 from worker.runtime.startup import CannotStart, ListResult, retry_transient_errors, try_list
-from workflows.api.kinds import LEASE, SECRET, Kind
-from workflows.declaration.kind import Registry
-from workflows.reconcile.concurrency import run_concurrently
-from workflows.reconcile.settings import install_command
 
 _log = logging.getLogger(__name__)
 

@@ -15,12 +15,12 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from datetime import UTC, datetime
 
+from activities.api.kinds import LEASE
+from activities.api.naming import WATCHER_LEASE
+from activities.api.times import micro_time
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
 from worker.runtime.installation import Installation
-from workflows.api.kinds import LEASE
-from workflows.reconcile.naming import WATCHER_LEASE
-from workflows.reconcile.times import micro_time
 
 NAME = WATCHER_LEASE
 DURATION_SECONDS = 15.0

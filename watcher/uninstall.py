@@ -10,6 +10,7 @@ import asyncio
 import sys
 from collections.abc import Sequence
 
+from activities.api.kinds import SECRET
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import (
@@ -22,7 +23,6 @@ from activities.clients.kube.clusters import (
 )
 from watcher.settings import WatcherSettings
 from worker.runtime import start
-from workflows.api.kinds import SECRET
 from workflows.registry import REGISTRY
 
 _NAMED = 5

@@ -9,7 +9,7 @@ from worker.runtime import start
 from worker.settings import WorkerSettings
 
 if TYPE_CHECKING:
-    from workflows.declaration.kind import Registry
+    from activities.api.declaration import Registry
 
 
 def main(

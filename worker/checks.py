@@ -13,24 +13,16 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
+from activities.api.concurrency import run_concurrently
+from activities.api.declaration import Registry
+from activities.api.gates import install_command
+from activities.api.kinds import CERTIFICATE, CONTROL_PLANE, KORC_PROJECT, KORC_REGION, LEASE, MARIADB, Kind
+from activities.api.naming import REFERENCE_LEASE, WATCHER_LEASE
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from worker.runtime import installation
 from worker.runtime.startup import CannotStart, has_crd, retry_transient_errors, startup_patience
 from worker.settings import WorkerSettings
-from workflows.api.kinds import (
-    CERTIFICATE,
-    CONTROL_PLANE,
-    KORC_PROJECT,
-    KORC_REGION,
-    LEASE,
-    MARIADB,
-    Kind,
-)
-from workflows.declaration.kind import Registry
-from workflows.reconcile.concurrency import run_concurrently
-from workflows.reconcile.naming import REFERENCE_LEASE, WATCHER_LEASE
-from workflows.reconcile.settings import install_command
 
 _log = logging.getLogger(__name__)
 

@@ -23,7 +23,7 @@ from temporalio.worker import (
     WorkflowInterceptorClassInput,
 )
 
-from workflows.lockout import contract
+from activities.lockout import contract
 
 _TERMINATE_SECONDS = 1.5
 """How long a workflow task waits for the termination. The SDK fails a task that blocks for two seconds."""

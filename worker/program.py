@@ -20,17 +20,17 @@ from temporalio.client import Client
 from temporalio.service import RPCError
 from temporalio.worker import Worker
 
+from activities.api.declaration import Registry
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, connect_management
 from activities.clients.openbao.sessions import OpenBao
-from activities.step.options import StepOptions
+from activities.engine.context import StepOptions
 from worker import assembly, health, versions
 from worker.checks import check_cluster, wait_for_standalone_handover
 from worker.runtime import temporal
 from worker.runtime.startup import CannotStart, StopRequested, on_stop_signal, run_or_cancel_on_stop
 from worker.runtime.telemetry import providers as telemetry
 from worker.settings import WorkerSettings
-from workflows.declaration.kind import Registry
 from workflows.lockout.workflow import LockoutRun
 
 _log = logging.getLogger("worker")

@@ -2,9 +2,9 @@
 
 from collections.abc import Collection
 
+from activities.api.declaration import Registry
 from workflows.controlplane.workflow import ControlPlane as ControlPlaneWorkflow
 from workflows.credentialrotation.workflow import CredentialRotation
-from workflows.declaration.kind import Registry
 from workflows.keystoneapplicationcredential.teardown import KeystoneApplicationCredentialTeardown
 from workflows.keystoneapplicationcredential.workflow import KeystoneApplicationCredential
 from workflows.keystonecatalogentry.teardown import KeystoneCatalogEntryTeardown

@@ -1,4 +1,4 @@
-"""The errors of the clients. `activities.step.errors` decides how Temporal treats each.
+"""The errors of the clients. `activities.engine.errors` decides how Temporal treats each.
 
 No error carries a request body, a header or a token, because its text may reach a history, a log or a condition.
 """

@@ -19,7 +19,7 @@ import aiohttp
 import amqp
 from yarl import URL
 
-from workflows.delivery.address import Address
+from activities.api.address import Address
 
 SECONDS = 3.0
 _LIST_SECONDS = 30.0

@@ -1,1 +1,1 @@
-"""Reads and writes the values of Secrets, which decisions never receive."""
+"""The delivery of credentials in Secrets, and their backup. Only `steps` does I/O."""

@@ -1,1 +1,1 @@
-"""The reads and writes that the Keystone kinds share."""
+"""What the Keystone kinds share. Only `steps` does I/O."""

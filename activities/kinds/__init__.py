@@ -1,1 +1,1 @@
-"""The functions that implement each kind's declaration."""
+"""One folder for each kind. In a folder, only `steps` and `teardown` do I/O."""

@@ -6,15 +6,15 @@ from collections.abc import Mapping
 from itertools import chain
 from typing import NamedTuple
 
+from activities.api import owners
+from activities.api.concurrency import run_concurrently
+from activities.api.declaration import OrderKind
+from activities.api.kinds import LEASE, Kind
+from activities.api.lockout import Lockout
+from activities.api.order import OrderRef
+from activities.api.steps import cutoffs_for
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import ClusterReader, Object
-from workflows.api.kinds import LEASE, Kind
-from workflows.api.lockout import Lockout
-from workflows.declaration import owners
-from workflows.declaration.kind import OrderKind
-from workflows.declaration.steps import cutoffs_for
-from workflows.reconcile.concurrency import run_concurrently
-from workflows.reconcile.order import OrderRef
 
 
 class FoundOrders(NamedTuple):

@@ -24,13 +24,13 @@ import argparse
 import sys
 from collections.abc import Sequence
 
+from activities.api.openbao import tenant_store
 from activities.clients import text_files
+from activities.delivery.database_engine import InvalidSetup
 from deploy.openbao import connecting
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Reviewer
 from deploy.openbao.kubernetes import Cluster, read_database_tenant
 from worker.runtime.start import Parser
-from workflows.api.tenant_store import tenant_store
-from workflows.delivery.database_connections import InvalidSetup
 
 STEPS = ("setup-secret-engines", "setup-auth", "setup-policies", "all")
 PROGRAM = "python -m deploy.openbao"

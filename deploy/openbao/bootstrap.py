@@ -15,10 +15,10 @@ import hvac
 import requests
 from requests.adapters import HTTPAdapter
 
-from activities.clients.openbao.consistency import read_own_writes
+from activities.api.openbao import TENANT
+from activities.clients.openbao.connection import read_own_writes
+from activities.delivery.database_engine import DatabaseTenant
 from deploy.openbao import extras, layout
-from workflows.api.tenant_store import TENANT
-from workflows.delivery.database_connections import DatabaseTenant
 
 
 class BootstrapError(Exception):

@@ -15,14 +15,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
+from activities.api.controlplane import ControlPlane
+from activities.delivery.database_engine import DatabaseTenant, build_database_tenant, ca_secret_name, managed_database
 from deploy.openbao.bootstrap import BootstrapError
-from workflows.api.controlplane import ControlPlane
-from workflows.delivery.database_connections import (
-    DatabaseTenant,
-    build_database_tenant,
-    ca_secret_name,
-    managed_database,
-)
 
 Object = dict[str, Any]
 _SECONDS = 60

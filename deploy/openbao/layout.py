@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from workflows.api.tenant_store import TENANT
-from workflows.delivery.database_connections import DatabaseTenant
+from activities.api.openbao import TENANT
+from activities.delivery.database_engine import DatabaseTenant
 
 POLICIES = Path(__file__).parent / "policies"
 # Placeholder in policies for the accessor that OpenBao generates for the kubernetes/management mount.

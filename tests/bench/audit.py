@@ -15,6 +15,8 @@ import subprocess
 import sys
 import time
 
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import CONTROL_PLANE
 from activities.clients.kube.clusters import connect_management
 from deploy.local import kube, stack
 from deploy.local.keystone_api import KeystoneAPI
@@ -23,8 +25,6 @@ from deploy.local.parts import planes
 from tests import ROOT
 from tests.bench import large_cloud
 from tests.bench.usage import Usage
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE
 
 _SERVERS = {"keystone": "Keystone", "mariadb": "MariaDB", "management": "API server"}
 

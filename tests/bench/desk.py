@@ -13,21 +13,20 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontext
 from types import TracebackType
 from typing import Self
 
+from activities.api.child import Child
+from activities.api.controlplane import ControlPlane
+from activities.api.decision import parse_child
+from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET, Kind
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import connect_management
+from activities.keystone import adoption, korc
+from activities.kinds.keystoneproject import manifests
 from deploy.local import kube
 from deploy.local.part import Stack
 from tests.support.kinds import KINDS
 from tests.support.things import probe_name, project_manifests, project_name
-from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET, Kind
-from workflows.keystone import korc
-from workflows.keystone.provision import adoption
-from workflows.keystoneproject import manifests
-from workflows.reconcile.observed import parse_child
-from workflows.reconcile.order import OrderRef
 
 USER = "bench"
 NAMESPACE = "team-a"

@@ -19,20 +19,20 @@ from typing import NamedTuple
 
 import requests
 
+from activities.api import kinds
+from activities.api.children import ChildManifests
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import Kind
+from activities.api.naming import claim_name
+from activities.api.order import OrderRef, finalizer
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
+from activities.delivery.backup import push_spec
+from activities.keystone.child import import_manifest, managed_manifest
 from deploy.local import stack as stacks
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb
 from tests.bench.desk import PATIENCE, eventually
-from workflows.api import kinds
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import Kind
-from workflows.children.manifests import ChildManifests
-from workflows.delivery.external_secrets import push_spec
-from workflows.keystone.manifests import import_manifest, managed_manifest
-from workflows.reconcile.naming import claim_name
-from workflows.reconcile.order import OrderRef, finalizer
 from workflows.registry import REGISTRY
 
 NAMESPACE = "team-a"

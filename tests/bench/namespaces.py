@@ -19,6 +19,9 @@ from contextlib import asynccontextmanager
 
 from temporalio.client import Client
 
+from activities.api.controlplane import MOST_NAMESPACES
+from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, NAMESPACE, SECRET_STORE
+from activities.api.openbao import MISSING_STORES, TENANT_STORE
 from activities.clients.kube.cluster import Object
 from deploy.local import stack
 from deploy.local.part import Stack
@@ -29,9 +32,6 @@ from tests.bench.__main__ import PARTS
 from tests.bench.desk import LABEL, PATIENCE, Desk, Snapshot, eventually, ready, reference
 from tests.bench.usage import Usage
 from tests.support import audit
-from workflows.api.controlplane import MOST_NAMESPACES
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, NAMESPACE, SECRET_STORE
-from workflows.api.tenant_store import MISSING_STORES, TENANT_STORE
 
 PLANE = (external_plane.NAMESPACE, external_plane.NAME)
 PLANE_WORKFLOW = reference(external_plane.NAME, external_plane.NAMESPACE, CONTROL_PLANE.kind).workflow_id

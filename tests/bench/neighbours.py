@@ -9,13 +9,13 @@ import argparse
 import asyncio
 from contextlib import asynccontextmanager
 
+from activities.api.kinds import KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER
 from deploy.local import stack
 from deploy.local.parts.planes import GROUP
 from tests.bench import history
 from tests.bench.__main__ import up
 from tests.bench.desk import LABEL, NAMESPACE, PLANE, ready
 from tests.bench.teams import TeamDesk
-from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER
 
 INSTANCE = "bench-neighbours"
 PROJECT = {"projectRef": {"name": "course"}}

@@ -6,10 +6,7 @@ import asyncio
 import secrets
 from collections.abc import Mapping, Sequence
 
-from activities.clients.kube.cluster import Object
-from activities.delivery.backup import with_values
-from tests.bench.desk import NAMESPACE, Desk, Snapshot, available, parsed
-from workflows.api.kinds import (
+from activities.api.kinds import (
     EXTERNAL_SECRET,
     KEYSTONE_SERVICE,
     KORC_ENDPOINT,
@@ -21,12 +18,14 @@ from workflows.api.kinds import (
     PUSH_SECRET,
     SECRET,
 )
-from workflows.api.meta import is_condition_true
-from workflows.api.orders.keystoneservice import KeystoneServiceSpec
-from workflows.keystoneservice import manifests
-from workflows.keystoneservice.delivering import delivery
-from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.logins.clouds import Cloud
+from activities.api.meta import is_condition_true
+from activities.clients.kube.cluster import Object
+from activities.delivery.steps.secrets import with_values
+from activities.keystone.logins.clouds import Cloud
+from activities.kinds.keystoneservice import delivery, manifests
+from activities.kinds.keystoneservice.manifests import ServiceOrder
+from activities.kinds.keystoneservice.spec import KeystoneServiceSpec
+from tests.bench.desk import NAMESPACE, Desk, Snapshot, available, parsed
 
 
 class ServiceDesk(Desk):

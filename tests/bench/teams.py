@@ -8,16 +8,16 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 
+from activities.api import kinds
+from activities.api.kinds import Kind
 from activities.clients.kube.cluster import Object
-from activities.delivery.backup import with_values
+from activities.delivery.steps.secrets import with_values
+from activities.keystone.child import import_manifest, managed_manifest
+from activities.keystone.logins import clouds, passwords
+from activities.kinds.keystoneproject import manifests as projects
+from activities.kinds.keystoneuser import manifests as users
 from tests.bench.desk import LABEL, NAMESPACE, PLANE, Desk, Snapshot, available, ready
 from tests.support.things import project_manifests
-from workflows.api import kinds
-from workflows.api.kinds import Kind
-from workflows.keystone.manifests import import_manifest, managed_manifest
-from workflows.keystoneproject import manifests as projects
-from workflows.keystoneuser import manifests as users
-from workflows.logins import clouds, passwords
 
 ORDERS = (
     kinds.KEYSTONE_PROJECT,

@@ -15,7 +15,7 @@ from tests import ROOT
 from tests.mutation.mutants import Mutant, find
 from tests.mutation.runner import Results, Runner
 
-_STEPS = (f"activities/{layer}" for layer in ("keystone", "lockout", "orders", "projection"))
+_STEPS = (f"activities/{layer}" for layer in ("api", "delivery", "engine", "keystone", "lockout"))
 UNIT_TESTS = ("workflows", *_STEPS, "kinds", "stories")
 SUITES = (
     ("--phase=unit", *(f"tests/unit/{path}" for path in UNIT_TESTS)),

@@ -16,6 +16,8 @@ import pytest
 import pytest_asyncio
 from temporalio.client import Client
 
+from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.order import OrderRef
 from activities.clients.kube import kubeconfig
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, connect_management
@@ -32,8 +34,6 @@ from tests.support.watcher.forwarder import Forwarder, forwarding
 from tests.support.worker.program import Program, free_port
 from worker.cli.cluster import kubeconfig as persons
 from worker.settings import WorkerSettings
-from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.reconcile.order import OrderRef
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="session")

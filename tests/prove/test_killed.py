@@ -6,13 +6,13 @@ import asyncio
 
 import pytest
 
+from activities.api.kinds import KEYSTONE_PROJECT
 from deploy.local import stack
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
 from tests.bench import history
 from tests.bench.desk import LABEL, NAMESPACE, PATIENCE, Desk, eventually, ready, reference
 from tests.prove.conftest import ORDERS
-from workflows.api.kinds import KEYSTONE_PROJECT
 
 pytestmark = pytest.mark.timeout(PATIENCE)
 

@@ -11,14 +11,14 @@ from datetime import UTC, datetime
 import pytest
 import pytest_asyncio
 
-from activities.kinds.mariadbdatabase.context import _YOUNGEST_REISSUED
+from activities.api.openbao import CLIENT
+from activities.kinds.mariadbdatabase.steps.context import _YOUNGEST_REISSUED
 from deploy.local import kube
 from deploy.local.parts import openbao, stores
 from tests.support.stack.client import logging_in, new_database, refreshed, replica_down, rotated
 from tests.support.stack.databases import Database
 from tests.support.stack.services import Service, account
 from tests.support.stack.stage import Stage, until
-from workflows.api.openbao import CLIENT
 
 pytestmark = pytest.mark.timeout(900)
 

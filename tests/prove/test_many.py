@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from activities.api.kinds import KEYSTONE_PROJECT
 from deploy.local import stack
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
@@ -17,7 +18,6 @@ from tests.bench.desk import LABEL, NAMESPACE, PATIENCE, Desk, Snapshot, eventua
 from tests.bench.usage import Usage
 from tests.prove.conftest import ORDERS
 from tests.support import audit
-from workflows.api.kinds import KEYSTONE_PROJECT
 
 pytestmark = pytest.mark.timeout(2 * PATIENCE + 300)
 

@@ -20,6 +20,8 @@ from pathlib import Path
 import pytest
 from temporalio.service import RPCError
 
+from activities.api import lockout
+from activities.api.kinds import LEASE, SECRET
 from activities.clients.kube.clusters import REGISTRATION_LABEL, connect_management
 from deploy.local import kube, processes
 from deploy.local.parts import operator
@@ -39,8 +41,6 @@ from tests.support.fakes.misbehaving_apiserver import (
 from tests.support.stack.previews import namespaces
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP, unique, until
-from workflows.api import lockout
-from workflows.api.kinds import LEASE, SECRET
 
 pytestmark = [
     pytest.mark.timeout(900),

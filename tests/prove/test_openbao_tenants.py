@@ -14,12 +14,12 @@ import pymysql
 import pytest
 import pytest_asyncio
 
+from activities.delivery.database_engine import DatabaseTenant
 from deploy.local import kube, stack
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao
 from deploy.openbao.bootstrap import Bootstrap, Connection
 from deploy.openbao.layout import MANAGEMENT
-from workflows.delivery.database_connections import DatabaseTenant
 
 PARTS = ("openbao", "mariadb")
 

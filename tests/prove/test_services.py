@@ -18,13 +18,13 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from activities.api.openbao import tenant_store
 from deploy.local import kube
 from deploy.local.parts import openbao
 from tests.support.audit import OPERATOR, Audit
 from tests.support.stack.databases import sealed
 from tests.support.stack.services import ORDERS, RESOURCES, Service, account, catalog
 from tests.support.stack.stage import CP, PLANES, Object, Plane, Stage, condition, unique, until
-from workflows.api.tenant_store import tenant_store
 
 SERVICES = int(os.environ.get("C5C3_PROVE_SERVICES", "100"))
 OUTAGE = float(os.environ.get("C5C3_PROVE_OUTAGE", "120"))

@@ -16,11 +16,11 @@ from itertools import groupby
 
 import aiohttp
 
+from activities.api.naming import CLAIMS, GRANT, PREFIX, claim_name
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
+from activities.kinds.mariadbdatabase.manifests import schema_label
 from deploy.local.part import Stack
-from workflows.mariadbdatabase.manifests import schema_label
-from workflows.reconcile.naming import CLAIMS, GRANT, PREFIX, claim_name
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 

@@ -13,16 +13,16 @@ from statistics import median
 
 import psutil
 
+from activities.api.kinds import KEYSTONE_PROJECT, KEYSTONE_SERVICE, KORC_ENDPOINT, MARIADB_DATABASE, SECRET, Kind
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
+from activities.kinds.keystoneservice.manifests import prefix
 from deploy.local import kube, processes, stack
 from deploy.local.part import Stack
 from tests.scale.report import Figure
 from tests.scale.site import FIRST, LONE, PATIENCE, PLANES, SECOND, Site, specs
 from tests.support.audit import writes
 from tests.support.stack.stage import until
-from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_SERVICE, KORC_ENDPOINT, MARIADB_DATABASE, SECRET, Kind
-from workflows.keystoneservice.manifests import prefix
-from workflows.reconcile.order import OrderRef
 
 _PRODUCT = ("worker", "watcher", "temporal")
 _PARTS = (*_PRODUCT, "management", "etcd", "openbao")

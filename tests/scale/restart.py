@@ -17,7 +17,7 @@ from deploy.local import processes, stack
 from tests.scale.measure import peak_mebibytes
 from tests.scale.site import PATIENCE, Site, installed
 from tests.support.stack.stage import until
-from watcher.queue.checkpoint import SAVE_SECONDS
+from watcher.queue.startup import SAVE_SECONDS
 
 FASTER = {"C5C3_COLD_RINGS_PER_SECOND": "1000", "C5C3_RINGS_PER_SECOND": "1000"}
 _STARTED = re.compile(r"watching the management cluster: .*? listed in ([\d.]+) s; (\d+) of (\d+) Ready")

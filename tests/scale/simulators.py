@@ -16,16 +16,16 @@ from dataclasses import dataclass, field
 
 import hvac
 
+from activities.api.kinds import DATABASE, EXTERNAL_SECRET, KORC_GROUP, PUSH_SECRET, Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
+from activities.keystone.resync import SUFFIX
 from deploy.local import kube
 from tests.support.fakes.conditions import set_ready
 from tests.support.fakes.external_secrets import FakeExternalSecrets, version
 from tests.support.fakes.korc_status import NO_CONNECTION, KorcStatus
 from tests.support.kinds import KINDS
 from tests.support.stack.stage import condition
-from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, KORC_GROUP, PUSH_SECRET, Kind
-from workflows.keystone.resync.probes import SUFFIX
 
 _KORC = tuple(kind for kind in KINDS.values() if kind.group == KORC_GROUP)
 _RETRY_SECONDS = 1.0

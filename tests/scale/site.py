@@ -19,9 +19,15 @@ import aiohttp
 from prometheus_client.parser import text_string_to_metric_families
 from temporalio.client import Client, WorkflowHandle
 
+from activities.api.kinds import CONTROL_PLANE, MARIADB, SECRET_STORE, Kind
+from activities.api.openbao import CLIENT, ENGINE, tenant_store
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import connect_management
+from activities.delivery.database_engine import DatabaseTenant
+from activities.kinds.mariadbdatabase import sql
+from activities.kinds.mariadbdatabase.manifests import credentials_name
 from deploy.local import kube, processes, stack
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao, planes, product, temporal
@@ -32,13 +38,6 @@ from tests.support.audit import OPERATOR, Audit, Request
 from tests.support.fakes.conditions import set_ready
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.kinds import KINDS
-from workflows.api.kinds import CONTROL_PLANE, MARIADB, SECRET_STORE, Kind
-from workflows.api.openbao import CLIENT, ENGINE
-from workflows.api.tenant_store import tenant_store
-from workflows.delivery.database_connections import DatabaseTenant
-from workflows.mariadbdatabase import users
-from workflows.mariadbdatabase.manifests import credentials_name
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 PLANES = {"openstack": "team-a", "openstack-ext": "team-b"}
@@ -185,7 +184,7 @@ class Site:
         (status,) = (live["status"] for live in original.objects if live["kind"] == "MariaDBDatabase")
         for stem in stems:
             name, database = (original.renamed(status[key], stem) for key in ("roleName", "databaseName"))
-            self.simulators.bao.write_data(f"{ENGINE}/roles/{name}", data=users.role(database, plane))
+            self.simulators.bao.write_data(f"{ENGINE}/roles/{name}", data=sql.role(database, plane))
 
     async def serve_originals(self) -> None:
         stems = {plane: f"{_ORIGINAL}{number}" for number, plane in enumerate(PLANES)}

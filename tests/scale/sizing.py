@@ -8,17 +8,17 @@ import os
 import signal
 import time
 
+from activities.api.kinds import LEASE
+from activities.api.naming import CHECKPOINT_LEASE
+from activities.keystone.findings import UNCHECKED
 from deploy.local import kube, stack
 from tests.scale.measure import cpu_seconds, peak_mebibytes, process_of
 from tests.scale.restart import FASTER, started
 from tests.scale.site import PATIENCE, READY, Site, installed
 from tests.support.stack.stage import until
-from watcher.queue.checkpoint import SAVE_SECONDS
 from watcher.queue.signals import TemporalSignaller
+from watcher.queue.startup import SAVE_SECONDS
 from watcher.settings import WatcherSettings
-from workflows.api.kinds import LEASE
-from workflows.keystone.findings import UNCHECKED
-from workflows.reconcile.naming import CHECKPOINT_LEASE
 
 _PROGRAMS = ("worker", "watcher")
 _DEFAULTS = WatcherSettings.model_construct()

@@ -16,12 +16,12 @@ from pathlib import Path
 
 from temporalio.client import Client
 
+from activities.api.kinds import KEYSTONE_PROJECT
 from deploy.local import processes, stack
 from deploy.local.parts import product
 from tests.scale.site import PATIENCE, Site, installed
 from tests.support.stack.stage import until
 from tests.support.standalone import Run
-from workflows.api.kinds import KEYSTONE_PROJECT
 
 _WAITING = 20
 _RESYNC_SECONDS = 1200

@@ -22,14 +22,14 @@ import yaml
 from temporalio.api.enums.v1 import TimeoutType
 from temporalio.client import WorkflowExecutionDescription, WorkflowHandle
 
+from activities.api.order import CHANGED
 from deploy.local import stack
 from deploy.local.parts import product
 from tests.scale.measure import process_of
 from tests.scale.restart import FASTER
 from tests.scale.site import PATIENCE, READY, Site, installed
 from tests.support.stack.stage import until
-from workflows.reconcile.order import CHANGED
-from workflows.run.loop import LONG_HISTORY
+from workflows.loop import LONG_HISTORY
 
 _PERIOD_SECONDS = 0.1
 """The kernel's default period for a CPU quota."""

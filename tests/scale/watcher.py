@@ -11,9 +11,9 @@ import signal
 from collections.abc import Sequence
 from unittest.mock import patch
 
+from activities.api.order import OrderRef
 from watcher.__main__ import main
 from watcher.queue.workqueue import WorkQueue
-from workflows.reconcile.order import OrderRef
 
 _feed = WorkQueue._feed
 _prefer = WorkQueue.prefer

@@ -12,17 +12,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
-from activities.clients.errors import ClusterError
-from activities.clients.kube.cluster import Cluster, Object
-from tests.support.fakes import cert_manager
-from tests.support.fakes.conditions import condition, set_ready
-from tests.support.fakes.external_secrets import FakeExternalSecrets
-from tests.support.fakes.mariadb import FakeMariaDB, FakeMariaDBOperator
-from tests.support.fakes.openbao import FakeOpenBao
-from tests.support.runner import Runner
-from tests.support.waiting import pause
-from tests.support.world import World, run
-from workflows.api.kinds import (
+from activities.api.kinds import (
     CERTIFICATE,
     CONTROL_PLANE,
     DATABASE,
@@ -32,11 +22,21 @@ from workflows.api.kinds import (
     SECRET,
     VAULT_DYNAMIC_SECRET,
 )
-from workflows.api.openbao import CLIENT, CLIENT_KEYS
-from workflows.delivery.secret import delivered_name
-from workflows.mariadbdatabase import manifests, reasons
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import ObservedOrder, StepInput
+from activities.api.openbao import CLIENT, CLIENT_KEYS
+from activities.api.order import OrderRef
+from activities.api.payloads import ObservedOrder, StepInput
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
+from activities.delivery.secret import delivered_name
+from activities.kinds.mariadbdatabase import manifests, reasons
+from tests.support.fakes import cert_manager
+from tests.support.fakes.conditions import condition, set_ready
+from tests.support.fakes.external_secrets import FakeExternalSecrets
+from tests.support.fakes.mariadb import FakeMariaDB, FakeMariaDBOperator
+from tests.support.fakes.openbao import FakeOpenBao
+from tests.support.runner import Runner
+from tests.support.waiting import pause
+from tests.support.world import World, run
 
 
 class Ordering:

@@ -11,10 +11,10 @@ from typing import Any
 
 from typing_extensions import override
 
+from activities.api.kinds import Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.target import TargetCluster
-from workflows.api.kinds import Kind
 
 
 @dataclass(frozen=True)

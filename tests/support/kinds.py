@@ -1,6 +1,6 @@
 """The kinds that the product's orders create or read, by the name under which tests list them."""
 
-from workflows.api.kinds import BROKER_USER, CERTIFICATE, KORC_REGION, LEASE, MARIADB, SERVICE_ACCOUNT
+from activities.api.kinds import BROKER_USER, CERTIFICATE, KORC_REGION, LEASE, MARIADB, SERVICE_ACCOUNT
 from workflows.registry import REGISTRY
 
 KINDS = {

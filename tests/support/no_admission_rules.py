@@ -6,11 +6,11 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
+from activities.api.kinds import KEYSTONE_PROJECT, Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from tests.support.waiting import until
 from tests.support.world import CRD, World, definition
-from workflows.api.kinds import KEYSTONE_PROJECT, Kind
 
 
 @asynccontextmanager

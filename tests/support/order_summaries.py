@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from activities.api.kinds import KEYSTONE_PROJECT
 from activities.clients.kube.cluster import Object
 from worker.cli.cluster import orders
-from workflows.api.kinds import KEYSTONE_PROJECT
 
 
 def raw(*conditions: tuple[str, str, str, str], deleting: bool = False) -> Object:

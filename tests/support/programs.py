@@ -17,6 +17,7 @@ from temporalio.client import Client, WorkflowExecutionStatus
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError, RPCStatusCode
 
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
 from deploy.local import processes
 from deploy.local import stack as local
@@ -24,7 +25,6 @@ from deploy.local.part import Stack
 from deploy.local.parts import temporal
 from tests.support.waiting import until
 from tests.support.world import World, made
-from workflows.reconcile.order import OrderRef
 
 PROGRAMS = ("worker", "watcher")
 

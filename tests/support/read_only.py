@@ -8,7 +8,7 @@ from contextvars import ContextVar
 
 import pytest
 
-from activities.projection.errors import ReadOnlyWrite
+from activities.engine.errors import ReadOnlyWrite
 
 _is_checking = ContextVar("is_checking", default=False)
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import hashlib
 from typing import Any
 
+from activities.api.kinds import LEASE, NAMESPACE
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.tenants import (
@@ -21,8 +23,6 @@ from tests.support.tenants import (
     labels,
     prefix,
 )
-from workflows.api.kinds import LEASE, NAMESPACE
-from workflows.reconcile.order import OrderRef
 
 DOMAIN = "cp-domain-default"
 GENERATION = "cobaltcore.c5c3.io/password-generation"

@@ -5,13 +5,12 @@ from __future__ import annotations
 import hashlib
 from typing import Any
 
+from activities.api.controlplane import ControlPlane
+from activities.api.order import OrderRef
+from activities.kinds.keystoneservice import delivery, manifests
+from activities.kinds.keystoneservice.manifests import ServiceOrder
+from activities.kinds.keystoneservice.spec import Account, Catalog, KeystoneServiceSpec
 from tests.support.things import plane
-from workflows.api.controlplane import ControlPlane
-from workflows.api.orders.keystoneservice import Account, Catalog, KeystoneServiceSpec
-from workflows.keystoneservice import manifests
-from workflows.keystoneservice.delivering import delivery
-from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.reconcile.order import OrderRef
 
 # printf %s team-a/images | sha256sum
 P = "images-b7d93119-registration-"

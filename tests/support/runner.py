@@ -7,14 +7,14 @@ from typing import Any
 
 from typing_extensions import override
 
+from activities.api.payloads import RemovalOutcome, RotationRequest, StepInput
+from activities.api.verdict import Outcome
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
+from activities.engine.context import StepOptions
+from activities.engine.runner import CheckResult, StepRunner
 from activities.registry import FUNCTIONS
-from activities.step.options import StepOptions
-from activities.step.runner import CheckResult, StepRunner
 from tests.support import read_only
-from workflows.reconcile.payloads import RemovalOutcome, RotationRequest, StepInput
-from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY, with_planes
 
 _Step = Callable[[StepInput], Coroutine[Any, Any, Outcome]]

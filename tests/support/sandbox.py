@@ -30,7 +30,7 @@ def sandbox() -> SandboxedWorkflowRunner:
     workflows inside it.
     """
     pure = [name for name, runs in modules().items() if not runs]
-    return _Sandbox(SandboxRestrictions.default.with_passthrough_modules(*pure))
+    return _Sandbox(SandboxRestrictions.default.with_passthrough_modules("activities", *pure))
 
 
 @cache

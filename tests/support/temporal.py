@@ -8,10 +8,10 @@ from datetime import timedelta
 import pytest_asyncio
 from temporalio.testing import WorkflowEnvironment
 
+from activities.api.search import ALL
 from deploy.local import stack
 from deploy.local.parts.temporal import ONE_PARTITION
 from deploy.local.provide import tools
-from workflows.run.search import ALL
 
 NO_TASK_DELAY = ("--dynamic-config-value=history.transferProcessorMaxPollRPS=1000",)
 """By default the server reads its tasks twenty times a second, which delays each task by up to 50 ms.

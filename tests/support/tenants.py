@@ -14,6 +14,11 @@ from datetime import UTC, datetime, timedelta
 from functools import cache
 from typing import Any
 
+from activities.api import kinds
+from activities.api.kinds import SECRET, Kind
+from activities.api.order import OrderRef
+from activities.api.payloads import RemovalOutcome, RotationRequest
+from activities.api.verdict import Verdict
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.external_secrets import FakeExternalSecrets
@@ -22,11 +27,6 @@ from tests.support.fakes.korc import FakeKorc
 from tests.support.hooks import Call, Meddled
 from tests.support.services import Registered
 from tests.support.world import TARGET, World, run
-from workflows.api import kinds
-from workflows.api.kinds import SECRET, Kind
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import RemovalOutcome, RotationRequest
-from workflows.reconcile.verdict import Verdict
 from workflows.registry import REGISTRY
 
 USER, PROJECT, SERVICE = "KeystoneUser", "KeystoneProject", "KeystoneService"

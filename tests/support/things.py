@@ -5,12 +5,12 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_PROJECT
-from workflows.children.manifests import ChildManifests
-from workflows.keystoneproject.manifests import marks
-from workflows.reconcile.order import OrderRef
+from activities.api.child import Child
+from activities.api.children import ChildManifests
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import KORC_PROJECT
+from activities.api.order import OrderRef
+from activities.kinds.keystoneproject.manifests import marks
 
 NOW = datetime(2026, 11, 30, 12, 0, 0, tzinfo=UTC)
 PENDING = "Waiting for OpenStack resource to be created externally"

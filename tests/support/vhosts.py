@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import hashlib
 
+from activities.api.order import OrderRef
 from tests.support.kinds import KINDS
-from workflows.reconcile.order import OrderRef
 
 
 def tags_of(order: OrderRef) -> list[str]:

@@ -11,7 +11,7 @@ from typing import Any
 
 from temporalio.client import WorkflowHandle
 
-from workflows.reconcile.order import CHANGED
+from activities.api.order import CHANGED
 
 
 async def pause(began: float, least: float = 0.05) -> None:

@@ -11,8 +11,8 @@ import logging
 from collections import Counter
 from collections.abc import Collection
 
-from activities.clients.kube.documents import MIB
-from watcher.index.dependencies import Plane
+from activities.clients.kube.bodies import MIB
+from watcher.index.planes import Plane
 
 NAMESPACE_BYTES = 96 * MIB
 CLUSTER_BYTES = 128 * MIB

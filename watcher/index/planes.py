@@ -1,24 +1,122 @@
-"""Determines which orders an edit of a ControlPlane changes.
-
-An order's view of its plane is the part that its reconciliation reads: pause, consent, gates, the entry of its own
-namespace, and the shared fields that its kind uses. The order is signalled if its view differs. A field that
-`ControlPlane` gains counts for every kind whose `PlaneRequirements` does not ignore it.
-"""
+"""What the index knows about ControlPlanes."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import asyncio
+import logging
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from datetime import UTC, datetime
+from itertools import chain
 from typing import Any
 
+from activities.api import gates
+from activities.api.controlplane import ControlPlane, matching_entry_names, parse_plane, with_namespace_lists
+from activities.api.decision import parse_child
+from activities.api.declaration import OrderKind, Registry
+from activities.api.gates import check_admin_credential
+from activities.api.kinds import CONTROL_PLANE, KORC_ROLE, SECRET_STORE, STORE_KINDS, Kind
+from activities.api.openbao import MISSING_STORES, TENANT_STORE
+from activities.api.order import OrderRef
+from activities.api.plane_spec import NamespaceAssignment
 from activities.clients.kube.cluster import Object
+from activities.kinds.controlplane import eligibility, manifests, probe
 from watcher import changes
-from workflows.api.controlplane import ControlPlane, parse_plane, with_namespace_lists
-from workflows.api.plane_spec import NamespaceAssignment
-from workflows.api.prefixes import matching_entry_names
-from workflows.api.tenant_store import MISSING_STORES
-from workflows.declaration.kind import OrderKind, Registry
-from workflows.reconcile.gates import check_admin_credential
-from workflows.reconcile.order import OrderRef
+
+_log = logging.getLogger(__name__)
+
+
+# -- dependencies ------------------------------------------------------------------------------------------------------
+# Tracks the objects that ControlPlanes depend on, so that a change to one can be mapped to orders.
+#
+# There are two levels. A ControlPlane refers to a secret store, to Secrets, and to *servers* such as a MariaDB or a
+# RabbitmqCluster. A server can refer to further Secrets, such as its TLS certificate.
+
+Plane = tuple[str, str]
+"""Namespace and name of a ControlPlane, which is always on the management cluster."""
+
+Place = tuple[str, str]
+"""A cluster's name and a namespace there."""
+
+
+Dependency = tuple[Kind, str, str, str]
+"""Kind, cluster, namespace and name of an object that a ControlPlane or a server refers to."""
+
+
+class Dependencies:
+    """Stores what each ControlPlane and server refers to, and where each ControlPlane runs its Keystone."""
+
+    def __init__(self) -> None:
+        self.changed = asyncio.Event()
+        """Is set when the result of `all` may have changed."""
+        self._keystones: dict[Plane, Place] = {}
+        self._of_plane: dict[Plane, frozenset[Dependency]] = {}
+        self._of_server: dict[Dependency, frozenset[Dependency]] = {}
+
+    def __contains__(self, dependency: Dependency) -> bool:
+        return any(dependency in group for group in chain(self._of_plane.values(), self._of_server.values()))
+
+    def all(self) -> frozenset[Dependency]:
+        return frozenset[Dependency]().union(*self._of_plane.values(), *self._of_server.values())
+
+    def of_plane(self, plane: Plane, *, skip: Collection[Kind]) -> Iterator[Dependency]:
+        """Yields a ControlPlane's dependencies on both levels, without servers of the kinds `skip` or their Secrets."""
+        for dependency in self._of_plane.get(plane, ()):
+            kind, _, _, _ = dependency
+            if kind not in skip:
+                yield dependency
+                yield from self._of_server.get(dependency, ())
+
+    def planes_that_use(self, dependency: Dependency) -> list[Plane]:
+        """Returns the ControlPlanes that refer to the object directly."""
+        return [plane for plane, dependencies in self._of_plane.items() if dependency in dependencies]
+
+    def servers_that_use(self, secret: Dependency) -> list[Dependency]:
+        return [server for server, secrets in self._of_server.items() if secret in secrets]
+
+    def planes_with_keystone_on(self, cluster: str) -> list[Plane]:
+        return [plane for plane, (where, _) in self._keystones.items() if where == cluster]
+
+    def keystone_cluster(self, plane: Plane) -> str:
+        """Returns the cluster of a ControlPlane's Keystone. It is empty for the management cluster, or if unknown."""
+        cluster, _ = self._keystones.get(plane, ("", ""))
+        return cluster
+
+    def has_keystone(self, cluster: str, namespace: str) -> bool:
+        """True if some ControlPlane has its Keystone in this namespace.
+
+        The MariaDB for that ControlPlane's orders is there too.
+        """
+        return (cluster, namespace) in self._keystones.values()
+
+    def record_keystone(self, plane: Plane, keystone: Place | None) -> None:
+        """Records cluster and namespace of a ControlPlane's Keystone. None removes the record."""
+        self._keystones.pop(plane, None)
+        if keystone is not None:
+            self._keystones[plane] = keystone
+
+    def record_plane(self, plane: Plane, references: frozenset[Dependency]) -> None:
+        """Records the objects that a ControlPlane names."""
+        self._of_plane[plane] = references
+        if not references:
+            del self._of_plane[plane]
+        self.changed.set()
+
+    def record_server(self, server: Dependency, secrets: frozenset[Dependency]) -> None:
+        """Records the Secrets that the spec of a server, such as a MariaDB, names."""
+        if secrets == self._of_server.get(server, frozenset()):
+            return
+        self._of_server[server] = secrets
+        if not secrets:
+            del self._of_server[server]
+        self.changed.set()
+
+
+# -- edits -------------------------------------------------------------------------------------------------------------
+# Determines which orders an edit of a ControlPlane changes.
+#
+# An order's view of its plane is the part that its reconciliation reads: pause, consent, gates, the entry of its own
+# namespace, and the shared fields that its kind uses. The order is signalled if its view differs. A field that
+# `ControlPlane` gains counts for every kind whose `PlaneRequirements` does not ignore it.
 
 
 class PlaneViews:
@@ -128,3 +226,91 @@ def _shared_spec_digest(plane: ControlPlane, kind: OrderKind, login: str, *, rem
     if login and check_admin_credential in kind.plane.gates:
         return [spec, kind.check_gates(plane), login]
     return [spec, kind.check_gates(plane)]
+
+
+# -- health ------------------------------------------------------------------------------------------------------------
+# Finds the faults of ControlPlanes that no order reports, from the events of the streams. It sends no requests.
+#
+# Ready orders do not notice that K-ORC has stopped, that a secret store fails, or that their ControlPlane is no longer
+# managed. The ControlPlane's own status stays Ready too, so only the metrics of this module can raise an alert.
+
+
+class PlaneHealth:
+    """Tracks unserved ControlPlanes, unanswered probes and failing stores. `planes` are the indexed ControlPlanes."""
+
+    def __init__(self, registry: Registry, planes: Mapping[Plane, PlaneViews]) -> None:
+        self._registry = registry
+        self._planes = planes
+        self._served: set[Plane] = set()
+        self._unserved: set[Plane] = set()
+        self._unanswered: dict[tuple[str, str], tuple[Plane, datetime]] = {}
+        self._failing_stores: set[tuple[str, str, str]] = set()
+
+    def record(self, kind: Kind, key: tuple[str, str], body: Object | None) -> None:
+        """Records an object of the management cluster. `body` is None if the object is gone."""
+        if kind == CONTROL_PLANE:
+            self._record_plane(key, body)
+        elif kind == KORC_ROLE:
+            self._record_role(key, body)
+        elif kind.kind in STORE_KINDS:
+            self._record_store((kind.kind, *key), body)
+
+    def unserved_planes(self) -> int:
+        """Counts the ControlPlanes that c5c3-orders has reconciled, and that are outside the served namespaces."""
+        return len(self._unserved)
+
+    def oldest_unanswered_probe(self) -> float:
+        """Returns for how many seconds K-ORC has not answered the probe of a served, unpaused ControlPlane, or zero."""
+        probed = {key for key, views in self._planes.items() if key in self._served and not views.plane.paused}
+        now = datetime.now(UTC)
+        oldest = min([now, *(since for plane, since in self._unanswered.values() if plane in probed)])
+        return (now - oldest).total_seconds()
+
+    def unready_stores(self) -> int:
+        """Counts the ControlPlanes' secret stores that External Secrets reports as not Ready.
+
+        The copies in tenants' namespaces are left out, because a tenant can break those.
+        """
+        stores = set()
+        for (namespace, _), views in self._planes.items():
+            ref = views.plane.store_ref
+            if ref["kind"] == SECRET_STORE.kind:
+                stores.add((SECRET_STORE.kind, namespace, ref["name"]))
+            else:
+                stores.add((ref["kind"], "", ref["name"]))
+                # External Secrets never validates a ClusterSecretStore that authenticates as each namespace. It does
+                # validate the default store, which `setup-eso-tenant` creates along with the ServiceAccount.
+                stores.add((SECRET_STORE.kind, namespace, TENANT_STORE))
+        return len(stores & self._failing_stores)
+
+    def _record_plane(self, key: Plane, body: Object | None) -> None:
+        was_unserved = key in self._unserved
+        self._served.discard(key)
+        self._unserved.discard(key)
+        if body is None or not changes.not_deleted(body):
+            return
+        if CONTROL_PLANE.kind in self._registry.resources and self._registry.manages(CONTROL_PLANE.kind, body):
+            self._served.add(key)
+        elif eligibility.has_our_status(body):
+            self._unserved.add(key)
+            if not was_unserved:
+                namespace, name = key
+                text = "ControlPlane %s/%s %s. To fix this, %s"
+                _log.warning(text, namespace, name, eligibility.UNSERVED, gates.manage_namespace_hint(namespace))
+
+    def _record_role(self, key: tuple[str, str], body: Object | None) -> None:
+        self._unanswered.pop(key, None)
+        # Check the label before parsing, because almost all Roles belong to orders.
+        plane_name = (body["metadata"].get("labels") or {}).get(manifests.NAME_LABEL) if body else None
+        if body is None or not plane_name:
+            return
+        if since := probe.unanswered_since(parse_child(KORC_ROLE, body)):
+            # Use the probe's own namespace, because a tenant can write any label.
+            namespace, _ = key
+            self._unanswered[key] = (namespace, plane_name), since
+
+    def _record_store(self, store: tuple[str, str, str], body: Object | None) -> None:
+        self._failing_stores.discard(store)
+        conditions = changes.raw_conditions(body) if body else ()
+        if any(condition.get("type") == "Ready" and condition.get("status") == "False" for condition in conditions):
+            self._failing_stores.add(store)

@@ -14,14 +14,14 @@ import time
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
-from activities.clients.kube import documents
+from activities.api.gates import ACCESS_REVOKED
+from activities.api.lockout import Lockout
+from activities.api.order import OrderRef
+from activities.clients.kube import bodies
 from activities.clients.kube.cluster import Object
 from watcher.index.orders import OrderIndex
 from watcher.queue.signals import Signaller, SignalNotAccepted
 from watcher.queue.workqueue import WorkQueue
-from workflows.api.lockout import Lockout
-from workflows.reconcile.gates import ACCESS_REVOKED
-from workflows.reconcile.order import OrderRef
 
 SETTLED_SECONDS = 900.0
 UNSETTLED_SECONDS = 60.0
@@ -165,7 +165,7 @@ def _tenant_key(subject: OrderRef | Lockout) -> tuple[str, bool]:
 
 def _size_of(lockout: Lockout | None) -> int:
     # A model takes up to three times the memory of its plain values.
-    return 3 * documents.size_of(lockout) if lockout else 0
+    return 3 * bodies.size_of(lockout) if lockout else 0
 
 
 def _key(lease: Object) -> _Key:

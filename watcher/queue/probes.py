@@ -18,18 +18,18 @@ from collections.abc import Callable, Iterable, Mapping
 from itertools import compress
 from typing import NamedTuple
 
+from activities.api import poll_intervals
+from activities.api.controlplane import ControlPlane
+from activities.api.gates import AwaitedDependency, Server
+from activities.api.kinds import SECRET, SECRET_STORE, STORE_KINDS
+from activities.api.openbao import CLIENT, OpenBaoAddress
+from activities.api.order import OrderRef
+from activities.api.secret import decode_secret_data
 from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import Cluster
 from watcher import changes
-from watcher.index.dependencies import Plane
 from watcher.index.orders import OrderIndex
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import SECRET, SECRET_STORE, STORE_KINDS
-from workflows.api.openbao import CLIENT, OpenBaoAddress
-from workflows.api.secret import decode_secret_data
-from workflows.declaration.plane import AwaitedDependency, Server
-from workflows.reconcile import poll_intervals
-from workflows.reconcile.order import OrderRef
+from watcher.index.planes import Plane
 
 PROBE_SECONDS = 30.0
 _REQUEST_SECONDS = 5.0

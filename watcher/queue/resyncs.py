@@ -20,15 +20,15 @@ import zlib
 from contextlib import suppress
 from typing import NamedTuple
 
+from activities.api.controlplane import ADMIN_CREDENTIAL_READY
+from activities.api.kinds import CONTROL_PLANE
+from activities.api.meta import find_condition
+from activities.api.order import OrderRef
+from activities.keystone import korc
 from watcher import changes
-from watcher.index.dependencies import Plane
 from watcher.index.orders import OrderIndex
+from watcher.index.planes import Plane
 from watcher.queue.signals import Signaller, SignalNotAccepted
-from workflows.api.controlplane import ADMIN_CREDENTIAL_READY
-from workflows.api.kinds import CONTROL_PLANE
-from workflows.api.meta import find_condition
-from workflows.keystone import korc
-from workflows.reconcile.order import OrderRef
 
 _SCAN_SECONDS = 5
 _RETRY_SECONDS = 10

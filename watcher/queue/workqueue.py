@@ -1,12 +1,4 @@
-"""The work queue: keeps at most one pending signal per order, and retries it until Temporal accepts it.
-
-An order's first event is normally signaled at once. Events that follow shortly are merged (*folded*) into one signal,
-which loses nothing because signals carry no data. An event that arrives while a signal is in flight causes another
-signal. `watcher.queue.pending` has the rules for delaying or dropping a signal, and `watcher.queue.rates` the limits.
-
-Due signals are sent round-robin by tenant, so one tenant's batch does not delay the others. Among a tenant's own
-orders, deletions and due rotations go first.
-"""
+"""The work queue: keeps at most one pending signal per order, and retries it until Temporal accepts it."""
 
 from __future__ import annotations
 
@@ -14,18 +6,290 @@ import asyncio
 import heapq
 import itertools
 import logging
+import random
 import time
+from collections import OrderedDict
 from collections.abc import Hashable, Iterable, Sequence
+from dataclasses import dataclass, field
 
+from activities.api.order import TURN_SECONDS, OrderRef
+from activities.api.times import exponential_backoff
 from watcher import metrics
 from watcher.index.orders import OrderIndex
-from watcher.queue.backlog import Backlog, FairQueue
-from watcher.queue.pending import PendingSignal
-from watcher.queue.rates import RateLimits, TokenBucket
+from watcher.index.references import Deferral
 from watcher.queue.signals import Signaller, SignalNotAccepted
-from workflows.reconcile.order import OrderRef
 
 _log = logging.getLogger(__name__)
+
+
+# -- rates -------------------------------------------------------------------------------------------------------------
+# The work queue's delays and rate limits, and the token bucket that enforces the overall rate.
+
+
+@dataclass(frozen=True)
+class RateLimits:
+    """The work queue's limits. Times are in seconds.
+
+    min_interval           minimum interval between two signals to an order
+    child_min_interval     the same for events of children; longer, as a signal costs four history events and a workflow
+                           task
+    max_child_delay        the longest time that events of children are held back while their order has no current
+                           status
+    max_deferral           the longest time that a signal is deferred for other orders. After it, the order reports its
+                           wait
+    max_blocked_deferral   the same limit for `Deferral.BLOCKED`, and for `Deferral.EXPECTED` once no more orders arrive
+    max_gone_deferral      the same limit for `Deferral.GONE`
+    per_second             signals per second in total, with a burst of one second's worth
+    cold_start_per_second  signals per second to converged orders at a cold start
+    """
+
+    min_interval: float = 0.2
+    child_min_interval: float = 5.0
+    max_child_delay: float = 20.0
+    max_deferral: float = TURN_SECONDS
+    max_blocked_deferral: float = 2.0
+    max_gone_deferral: float = 1.0
+    per_second: float = 50.0
+    concurrency: int = 10
+    cold_start_per_second: float = 10.0
+    first_pause: float = 0.5
+    longest_pause: float = 30.0
+
+
+class TokenBucket:
+    """A token bucket that allows `per_second` signals a second, and a burst of that many."""
+
+    def __init__(self, per_second: float) -> None:
+        self._per_second = per_second
+        self._tokens = per_second
+        self._at = time.monotonic()
+
+    async def take(self) -> None:
+        now = time.monotonic()
+        self._tokens = min(self._per_second, self._tokens + (now - self._at) * self._per_second) - 1
+        self._at = now
+        if self._tokens < 0:
+            await asyncio.sleep(-self._tokens / self._per_second)
+
+
+# -- pending signals ---------------------------------------------------------------------------------------------------
+# A pending signal, and the rules for when the work queue delays, drops or retries it.
+#
+# - Events of children are merged for longer than others, because a step that has just written a child watches it
+#   itself.
+#   For the same reason they are *held* while the order has no status for its current generation.
+# - A signal is *deferred* while its order waits for other orders (`watcher.index.references`). Each new event checks
+#   that
+#   wait again, and an urgent event, such as an edit or a revocation, cancels it.
+# - A due signal is dropped if the order is Ready and none of its events matters to a Ready order.
+# - A signal that Temporal rejects is retried with exponential backoff.
+
+
+@dataclass
+class PendingSignal:
+    """The merged events of one order, and the retry state of their signal. Times are from `time.monotonic()`.
+
+    since, due                when the first event arrived, and when to send the signal
+    min_interval              the minimum interval after the order's previous signal
+    from_child                all events came from children
+    irrelevant_when_ready     a Ready order can ignore all events that were enqueued without `origin`
+    unhealthy                 the objects, by their `origin`, whose latest event a Ready order cannot ignore
+    may_wait                  all events allow deferring the signal while the order waits for other orders
+    deferral, deferred_until  why the signal is deferred, and until when
+    arrivals                  `ReferenceIndex.arrivals` at the last check of that deferral
+    rejected_at               when Temporal last rejected the signal
+    fails_alone               Temporal rejects this order but accepts others
+    """
+
+    since: float
+    due: float
+    min_interval: float
+    from_child: bool = True
+    irrelevant_when_ready: bool = True
+    unhealthy: set[Hashable] = field(default_factory=set)
+    may_wait: bool = True
+    deferral: Deferral | None = None
+    deferred_until: float = 0.0
+    arrivals: int = 0
+    attempts: int = 0
+    rejected_at: float = 0.0
+    fails_alone: bool = False
+
+    def add(self, *, from_child: bool, irrelevant_when_ready: bool, origin: Hashable | None, may_wait: bool) -> None:
+        self.may_wait = self.may_wait and may_wait
+        self.from_child = self.from_child and from_child
+        if origin is None:
+            self.irrelevant_when_ready = self.irrelevant_when_ready and irrelevant_when_ready
+        elif irrelevant_when_ready:
+            self.unhealthy.discard(origin)
+        else:
+            self.unhealthy.add(origin)
+
+    @property
+    def matters_when_ready(self) -> bool:
+        return not self.irrelevant_when_ready or bool(self.unhealthy)
+
+    def merge(self, other: PendingSignal) -> None:
+        """Folds the other signal's events into this signal."""
+        self.min_interval = min(self.min_interval, other.min_interval)
+        self.from_child = self.from_child and other.from_child
+        self.irrelevant_when_ready = self.irrelevant_when_ready and other.irrelevant_when_ready
+        self.unhealthy |= other.unhealthy
+
+    def update_wait(self, ref: OrderRef, index: OrderIndex, rates: RateLimits) -> None:
+        """Updates why and until when the signal is deferred.
+
+        A new cause restarts the timeout, up to `RateLimits.max_deferral`.
+        """
+        wait = None
+        if self.may_wait and not self.attempts:
+            wait = index.links.wait_of(ref) if ref in index else Deferral.GONE
+        # Extend the wait while more orders keep arriving, because applying a large batch that is sorted by kind takes
+        # longer than `RateLimits.max_blocked_deferral`.
+        arrivals = index.links.arrivals(ref)
+        batch_goes_on = wait is Deferral.EXPECTED and arrivals > self.arrivals
+        self.arrivals = arrivals
+        if wait is self.deferral and not batch_goes_on:
+            return
+        seconds = {
+            None: 0.0,
+            Deferral.TURN: rates.max_deferral,
+            Deferral.EXPECTED: rates.max_blocked_deferral,
+            Deferral.BLOCKED: rates.max_blocked_deferral,
+            Deferral.GONE: rates.max_gone_deferral,
+        }[wait]
+        self.deferral = wait
+        self.deferred_until = min(time.monotonic() + seconds, self.since + rates.max_deferral)
+
+    def is_held(self, ref: OrderRef, index: OrderIndex, rates: RateLimits) -> bool:
+        """True if the signal is to wait, because it has only events of children and the order has no current status.
+
+        The order's steps are still running then, and watch those children themselves. The limit is
+        `RateLimits.max_child_delay`.
+        """
+        is_recent = time.monotonic() - self.since < rates.max_child_delay
+        return self.from_child and is_recent and index.is_unreported(ref)
+
+    def back_off(self, rates: RateLimits, *, affects_all: bool, last_accepted_at: float) -> None:
+        """Records a rejection by Temporal, and sets the time of the next attempt.
+
+        affects_all       the error may affect other orders too
+        last_accepted_at  when Temporal last accepted a signal for any order
+        """
+        limit = exponential_backoff(rates.first_pause, self.attempts, rates.longest_pause)
+        now = time.monotonic()
+        # If other signals were accepted since the last rejection, the cause is this order, regardless of the error.
+        others_accepted = 0 < self.rejected_at < last_accepted_at
+        if others_accepted or not affects_all:
+            self.fails_alone = True
+        self.due = now + limit * random.uniform(0.5, 1)
+        self.attempts = self.attempts + 1
+        self.rejected_at = now
+
+
+# -- backlog -----------------------------------------------------------------------------------------------------------
+# The backlog: orders that get a signal without an event, after a start or a loss of runs. Tenants take turns.
+
+_Line = OrderedDict[OrderRef, None]
+
+
+class FairQueue:
+    """A queue of orders in which tenants take turns.
+
+    One tenant's orders leave in the sequence of their arrival, those that were added with `first` before the others.
+    """
+
+    def __init__(self) -> None:
+        self._tenants: dict[OrderRef, str] = {}
+        self._lines: OrderedDict[str, tuple[_Line, _Line]] = OrderedDict()
+
+    def __len__(self) -> int:
+        return len(self._tenants)
+
+    def __contains__(self, ref: OrderRef) -> bool:
+        return ref in self._tenants
+
+    def add(self, ref: OrderRef, tenant: str, *, first: bool = False) -> None:
+        """Adds an order. One that is queued already keeps its place, unless `first` moves it ahead."""
+        tenant = self._tenants.setdefault(ref, tenant)
+        ahead, behind = self._lines.setdefault(tenant, (_Line(), _Line()))
+        if first:
+            behind.pop(ref, None)
+            ahead[ref] = None
+        elif ref not in ahead:
+            behind[ref] = None
+
+    def discard(self, ref: OrderRef) -> None:
+        if (tenant := self._tenants.pop(ref, None)) is None:
+            return
+        for line in self._lines[tenant]:
+            line.pop(ref, None)
+        if not any(self._lines[tenant]):
+            del self._lines[tenant]
+
+    def pop(self) -> OrderRef | None:
+        if not self._lines:
+            return None
+        tenant, (ahead, behind) = next(iter(self._lines.items()))
+        self._lines.move_to_end(tenant)
+        ref = next(iter(ahead or behind))
+        self.discard(ref)
+        return ref
+
+
+class Backlog:
+    """Two queues of orders that await a signal.
+
+    urgent     the orders that are not Ready, or have a rotation due
+    converged  the Ready orders, which are signalled slowly
+    filled     is set when orders are added
+    """
+
+    def __init__(self, index: OrderIndex) -> None:
+        self.urgent = FairQueue()
+        self.converged = FairQueue()
+        self.filled = asyncio.Event()
+        self._index = index
+
+    def __len__(self) -> int:
+        return len(self.urgent) + len(self.converged)
+
+    def __contains__(self, ref: OrderRef) -> bool:
+        return ref in self.converged or ref in self.urgent
+
+    def add(self, unconverged_orders: Sequence[OrderRef], converged_orders: Sequence[OrderRef]) -> None:
+        index = self._index
+        due = [ref for ref in converged_orders if index.statistics.is_pressing(ref)]
+        # Orders without a status for their current generation come first, because a user is waiting for that status.
+        for ref in sorted((*due, *unconverged_orders), key=lambda ref: not index.is_unreported(ref)):
+            self.urgent.add(ref, index.tenant(ref), first=index.statistics.is_pressing(ref))
+            self.converged.discard(ref)
+        for ref in converged_orders:
+            if ref not in self.urgent:
+                self.converged.add(ref, index.tenant(ref))
+        self.filled.set()
+
+    def discard(self, ref: OrderRef) -> None:
+        self.converged.discard(ref)
+        self.urgent.discard(ref)
+
+    def prefer(self, orders: Sequence[OrderRef]) -> None:
+        """Moves these Ready orders to the front of their tenant's queue. Orders that are not queued are ignored."""
+        for ref in orders:
+            if ref in self.converged:
+                self.converged.add(ref, self._index.tenant(ref), first=True)
+
+
+# -- the queue ---------------------------------------------------------------------------------------------------------
+# The work queue: keeps at most one pending signal per order, and retries it until Temporal accepts it.
+#
+# An order's first event is normally signaled at once. Events that follow shortly are merged (*folded*) into one signal,
+# which loses nothing because signals carry no data. An event that arrives while a signal is in flight causes another
+# signal. `watcher.queue.workqueue` has the rules for delaying or dropping a signal, and `watcher.queue.workqueue` the
+# limits.
+#
+# Due signals are sent round-robin by tenant, so one tenant's batch does not delay the others. Among a tenant's own
+# orders, deletions and due rotations go first.
 
 _HELD_SECONDS = 0.25
 """How often a held signal is checked for whether its order has a status."""

@@ -1,4 +1,4 @@
-"""The first checks of `c5c3-orders run`: the cluster has what the chart would create, and no other installation."""
+"""The checks and warnings at the start of `c5c3-orders run`."""
 
 from __future__ import annotations
 
@@ -8,18 +8,24 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 
-from activities.clients.errors import ClusterError
+from activities.api.declaration import Registry
+from activities.api.gates import install_command
+from activities.api.kinds import CONTROL_PLANE, KORC_ROLE_ASSIGNMENT, LEASE, NAMESPACE, STORE_KINDS
+from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
+from activities.keystone import role_assignment
+from activities.kinds.controlplane.eligibility import is_manageable
 from watcher.leader import NAME
 from watcher.standalone.lease import beside_external_message
 from worker.checks import observe_lease_renewal
 from worker.cli import FILES
+from worker.cli.cluster.orders import conditions_of
 from worker.runtime.installation import Installation
 from worker.runtime.startup import CannotStart, ListResult, retry_transient_errors, startup_patience, try_list
 from worker.settings import WorkerSettings
-from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE
-from workflows.declaration.kind import Registry
-from workflows.reconcile.settings import install_command
+
+# -- checks ------------------------------------------------------------------------------------------------------------
+# The first checks of `c5c3-orders run`: the cluster has what the chart would create, and no other installation.
 
 _OTHERS_SECONDS = 10.0
 
@@ -129,3 +135,52 @@ class OtherInstallations:
             return []
         leases = (await self._cluster.list(LEASE, name=NAME))["items"]
         return [lease for lease in leases if lease["metadata"]["namespace"] != self._namespace]
+
+
+# -- warnings ----------------------------------------------------------------------------------------------------------
+# Warns at the start of `run` if its settings or the cluster leave orders unserved, and names the remedy.
+
+
+async def warnings(cluster: Cluster, settings: WorkerSettings) -> list[str]:
+    found = []
+    # Ignore cluster errors here, because the other startup checks report them.
+    with suppress(ClusterError):
+        if text := _unserved_planes((await cluster.list(CONTROL_PLANE))["items"], settings):
+            found.append(text)
+        if settings.backup and not settings.planes_openbao_url and not await _has_store(cluster):
+            found.append(
+                "passwords and application credentials cannot be delivered, because their backup requires OpenBao and"
+                " the cluster has no secret store. Add --no-backup (in the chart: backup.enabled=false), or set up"
+                " OpenBao"
+            )
+    with suppress(ClusterError):
+        if await cluster.group_lacks(KORC_ROLE_ASSIGNMENT):
+            found.append(f"{role_assignment.NO_LOGINS}. Install {role_assignment.NEEDED_KORC}")
+    return found
+
+
+def _unserved_planes(planes: list[Object], settings: WorkerSettings) -> str:
+    if settings.serve_beside_reference:
+        return ""
+    silent = [plane for plane in planes if is_manageable(plane) and not conditions_of(plane)]
+    if namespaces := sorted({plane["metadata"]["namespace"] for plane in silent} - settings.plane_namespaces):
+        return (
+            f"the operator does not manage the ControlPlanes in {', '.join(namespaces)}, so their orders cannot be"
+            f" provisioned. Add --serve {','.join(namespaces)} (in the chart: planes.serve)"
+        )
+    if not planes and not settings.serve_planes:
+        return (
+            "orders cannot be provisioned, because no ControlPlane namespace is configured. Add --serve NAMESPACE (in"
+            " the chart: planes.serve) with the namespace for your ControlPlane"
+        )
+    return ""
+
+
+async def _has_store(cluster: Cluster) -> bool:
+    for kind in STORE_KINDS.values():
+        try:
+            if (await cluster.list(kind, metadata_only=True))["items"]:
+                return True
+        except NotServed:
+            continue
+    return False

@@ -1,29 +1,75 @@
-"""The watcher's Lease, as `run` holds it: for its worker too.
-
-Two active watchers are harmless, but two workers on different Temporals would fight over each order. So `run` waits
-only for another `run`, whose worker ends with its Lease. The workers of an external Temporal take no Lease, and may
-be running although their watcher's Lease has expired.
-
-In a pod, the Lease lasts longer, because giving it up means a restart that loses all workflow histories. A restarted
-container does not wait for it (`watcher.standalone.pod`). A process on a workstation would, so its Lease stays short.
-"""
+"""The watcher's Lease, as `run` holds it."""
 
 from __future__ import annotations
 
 import asyncio
+import os
+import socket
 import sys
 import time
+import uuid
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
 
+from activities.api import times
 from activities.clients.kube.cluster import Cluster, Object
 from watcher.leader import DURATION_SECONDS, NAME, Leader
-from watcher.standalone import pod
 from worker.runtime.installation import Installation
 from worker.runtime.startup import CannotStart, in_pod
 from worker.settings import LONGEST_STEP_SECONDS
-from workflows.reconcile import times
+
+# -- pod ---------------------------------------------------------------------------------------------------------------
+# Recognizes the Lease that an earlier container of this pod has left, so that a restart need not wait for it.
+#
+# The holder's identity contains the pod's UID. Unlike an annotation, it disappears when any release takes the Lease.
+# The UID alone does not prove that the holder has exited, because `kubectl exec` can start a second process in the pod.
+# So a process uses the UID only if it has bound an abstract socket with that name. All containers of a pod share these
+# names, and the kernel frees one only when its process exits.
+
+UID_VARIABLE = "OPERATOR_POD_UID"
+"""The chart sets it from the downward API. It is not a setting, because earlier images reject unknown settings."""
+
+
+def claim_uid() -> str:
+    """Returns the pod's UID, and reserves it until this process exits. Empty if it is unknown or already reserved."""
+    uid = os.environ.get(UID_VARIABLE, "")
+    if not uid:
+        return ""
+    with socket.socket(socket.AF_UNIX) as claim:
+        try:
+            claim.bind(f"\0c5c3-orders/{uid}")
+        except OSError:
+            return ""
+        claim.detach()  # the socket stays open
+    return uid
+
+
+def new_identity(uid: str) -> str:
+    """Returns a holder identity that no other process has. `uid` is the result of `claim_uid`."""
+    of_pod = f"{uid}/" if uid else ""
+    return f"run@{socket.gethostname()}#{of_pod}{uuid.uuid4().hex[:8]}"
+
+
+def have_same_uid(first: str, second: str) -> bool:
+    """True if both identities contain the same pod UID. At most one of their processes is then still running."""
+    return bool(_uid_in(first)) and _uid_in(first) == _uid_in(second)
+
+
+def _uid_in(identity: str) -> str:
+    return identity.partition("#")[2].rpartition("/")[0]
+
+
+# -- lease -------------------------------------------------------------------------------------------------------------
+# The watcher's Lease, as `run` holds it: for its worker too.
+#
+# Two active watchers are harmless, but two workers on different Temporals would fight over each order. So `run` waits
+# only for another `run`, whose worker ends with its Lease. The workers of an external Temporal take no Lease, and may
+# be running although their watcher's Lease has expired.
+#
+# In a pod, the Lease lasts longer, because giving it up means a restart that loses all workflow histories. A restarted
+# container does not wait for it (`watcher.standalone.lease`). A process on a workstation would, so its Lease stays
+# short.
 
 _DURATION_IN_POD_SECONDS = 90.0
 """The holder gives up after two thirds, which covers 45 s without the API server and the requests that then hang."""
@@ -123,7 +169,7 @@ class SoleLeader(Leader):
             return False
         if not Installation.from_lease(lease).is_run and not self._take_over:
             raise CannotStart(beside_external_message(lease))
-        return self._is_free() or pod.have_same_uid(self._holder, self._identity)
+        return self._is_free() or have_same_uid(self._holder, self._identity)
 
 
 async def _pause(seconds: float) -> float:

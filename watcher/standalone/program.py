@@ -18,6 +18,7 @@ from typing import Any, NoReturn
 import uvloop
 from temporalio.service import RPCError
 
+from activities.api.declaration import Registry
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Clusters
@@ -26,7 +27,7 @@ from watcher import metrics
 from watcher import program as watcher
 from watcher.health import Health
 from watcher.queue.signals import TemporalSignaller
-from watcher.standalone import pod, startup_warnings
+from watcher.standalone import checks, lease
 from watcher.standalone.checks import OtherInstallations, check_prepared
 from watcher.standalone.lease import SoleLeader
 from watcher.standalone.server import (
@@ -46,7 +47,6 @@ from worker.runtime import release, start, temporal
 from worker.runtime.installation import RUN, Installation
 from worker.runtime.startup import CannotStart, StopRequested, in_pod, on_stop_signal, run_or_cancel_on_stop
 from worker.runtime.telemetry import providers
-from workflows.declaration.kind import Registry
 from workflows.registry import served_kinds
 
 _log = logging.getLogger("run")
@@ -74,7 +74,7 @@ class _StandaloneProcess:
         self._settings = settings
         self._options = options
         self._telemetry = telemetry
-        self._identity = pod.new_identity(pod.claim_uid())
+        self._identity = lease.new_identity(lease.claim_uid())
         self._stop = asyncio.Event()
         self._worker_readiness = worker.Readiness()
         self._watcher_health = Health()
@@ -115,7 +115,7 @@ class _StandaloneProcess:
         _log.info("using the cluster at %s", for_worker.connection.transport.server)
         cluster_options = kubeconfig.options(self._options.kubeconfig or settings.kubeconfig, self._options.context)
         await check_prepared(for_worker, settings, self._registry(planes=True), cluster_options)
-        for warning in await startup_warnings.warnings(for_worker, settings):
+        for warning in await checks.warnings(for_worker, settings):
             _log.warning("%s", warning)
         await watcher_checks.check_cluster(for_watcher, settings, self._registry(planes=bool(settings.serve_planes)))
         await worker_checks.check_cluster(for_worker, settings, self._registry(planes=True))

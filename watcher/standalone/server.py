@@ -25,9 +25,9 @@ from temporalio.api.workflowservice.v1 import UpdateNamespaceRequest
 from temporalio.client import Client
 from temporalio.service import RPCError
 
+from activities.api import search
 from watcher.standalone.settings import TEMPORAL_PORT, UI_PORT, RunOptions
 from worker.runtime.startup import CannotStart
-from workflows.run import search
 
 HOST = "127.0.0.1"
 RETENTION = timedelta(hours=1)

@@ -19,6 +19,7 @@ from typing import Any
 import click
 from click import Argument, Context, Option, Parameter
 
+from activities.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE
 from worker.cli import FILES, arguments, resolve, verbs
 from worker.cli.manifests.commands import install, new
 from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
@@ -26,7 +27,6 @@ from worker.cli.plane.group import plane
 from worker.cli.selftest.command import selftest
 from worker.cli.verbs import PLACE, TIMEOUT, ClusterCommand, MainGroup, output
 from worker.runtime.imports import importing
-from workflows.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE
 
 PROGRAM = "c5c3-orders"
 _ORDER = f"ORDER is {arguments.FORMS}."

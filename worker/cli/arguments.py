@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 import click
 
-from workflows.api import durations, kinds
-from workflows.api.kinds import CONTROL_PLANE, Kind
+from activities.api import kinds, times
+from activities.api.kinds import CONTROL_PLANE, Kind
 
 MANAGEMENT = "management"
 """The management cluster's name in options and output."""
@@ -367,7 +367,7 @@ def similar_quota_service(text: str) -> str:
 
 def duration(text: str) -> float:
     """Returns the seconds for a number of seconds, or for a duration such as `1m30s`."""
-    seconds = durations.total_seconds(text, _UNITS, number=r"\d+(?:\.\d+)?")
+    seconds = times.total_seconds(text, _UNITS, number=r"\d+(?:\.\d+)?")
     if seconds is not None:
         return seconds
     with suppress(ValueError):

@@ -11,14 +11,14 @@ import pkgutil
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from activities.api.order import OrderRef
 from worker.cli.cluster.clients import CliClients, CommandLineSettings, describe_error, is_temporal_error, settings
 from worker.cli.output.errors import CommandError
 from worker.runtime.start import importing
 from worker.settings import BadSettings
-from workflows.reconcile.order import OrderRef
 
 if TYPE_CHECKING:
-    from workflows.declaration.kind import DeclaredKinds
+    from activities.api.declaration import DeclaredKinds
 
 T = TypeVar("T")
 

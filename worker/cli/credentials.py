@@ -9,17 +9,17 @@ import base64
 import re
 import sys
 
+from activities.api.declaration import OrderKind
+from activities.api.kinds import EXTERNAL_SECRET, SECRET
+from activities.api.meta import Meta
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
+from activities.delivery.secret import delivered_name
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.cluster import lookup, orders
+from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, is_forbidden
 from worker.cli.output.errors import CONTROL_CHARACTERS, CommandError, print_stderr
-from workflows.api.kinds import EXTERNAL_SECRET, SECRET
-from workflows.api.meta import Meta
-from workflows.declaration.kind import OrderKind
-from workflows.delivery.secret import delivered_name
-from workflows.reconcile.order import OrderRef
 
 MAIN_KEYS = ("clouds.yaml", "transport_url", "url")
 """The keys that hold a whole login. A Secret has at most one."""
@@ -62,8 +62,8 @@ async def read_delivered_secret(clients: CliClients, ref: OrderRef) -> dict[str,
         raise CommandError(
             f"credentials are read with your own permissions, not through a cluster registration: {remedy}", 2
         )
-    cluster = await lookup.home(clients, ref)
-    order = orders.order_of(kind.resource, MANAGEMENT, await lookup.require_order(clients, cluster, ref))
+    cluster = await orders.home(clients, ref)
+    order = orders.order_of(kind.resource, MANAGEMENT, await orders.require_order(clients, cluster, ref))
     try:
         secret = await cluster.get(SECRET, ref.namespace, name)
     except ClusterError as error:

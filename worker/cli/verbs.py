@@ -14,10 +14,10 @@ import click
 from click import Context, Option, Parameter
 from click.shell_completion import CompletionItem
 
+from activities.api.kinds import Kind
 from worker.cli import arguments
-from worker.cli.output import errors, suggestions
+from worker.cli.output import errors
 from worker.runtime.imports import importing
-from workflows.api.kinds import Kind
 
 TENANTS = "For tenants"
 OTHER_KIND_ADVICE = "other kind"
@@ -118,7 +118,7 @@ class MainGroup(OrderedGroup):
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
         # `openbao` passes its arguments on, and only its steps that start with `setup` accept the cluster options.
         names = [name for name, each in self.commands.items() if _accepts_cluster_options(each)]
-        suggestions.remember_commands([*names, "openbao setup"], [str(each.name) for each in self._sections[TENANTS]])
+        errors.remember_commands([*names, "openbao setup"], [str(each.name) for each in self._sections[TENANTS]])
         # Detect JSON output (`-o json`, `-ojson`, `-Ao json`, `--output=json`) here, because a usage error can occur
         # before click has parsed that option.
         ctx.meta["json"] = bool(re.search(r" (-[Aw]*o[ =]?|--output[ =])json ", f" {' '.join(args)} "))
@@ -263,13 +263,13 @@ CLUSTER = (
         ["--kubeconfig"],
         type=click.Path(path_type=Path, dir_okay=False),
         envvar="C5C3_KUBECONFIG",
-        callback=suggestions.remember_option,
+        callback=errors.remember_option,
         help="The kubeconfig file. Default: KUBECONFIG, or ~/.kube/config.",
     ),
     Option(
         ["--context"],
         metavar="NAME",
-        callback=suggestions.remember_option,
+        callback=errors.remember_option,
         help="The kubeconfig context for the management cluster.",
     ),
 )

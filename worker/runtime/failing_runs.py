@@ -7,8 +7,8 @@ import json
 from temporalio.client import WorkflowExecution, WorkflowExecutionDescription
 from temporalio.common import SearchAttributeKey
 
-from workflows.lockout import contract
-from workflows.run import search
+from activities.api import search
+from activities.lockout import contract
 
 REPORTED = SearchAttributeKey.for_keyword_list("TemporalReportedProblems")
 """Temporal sets it after five failed attempts of a workflow task, and removes it when a task succeeds."""

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields, replace
 
+from activities.api.kinds import LEASE
+from activities.api.naming import WATCHER_LEASE
 from activities.clients.kube.cluster import Cluster, Object
-from workflows.api.kinds import LEASE
-from workflows.reconcile.naming import WATCHER_LEASE
 
 RUN = "run"
 EXTERNAL = "external"

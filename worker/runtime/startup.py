@@ -11,10 +11,10 @@ from collections.abc import Awaitable, Callable, Coroutine
 from enum import Enum, auto
 from typing import Any, TypeVar
 
+from activities.api.kinds import LEASE, Kind
+from activities.api.naming import WATCHER_LEASE
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
-from workflows.api.kinds import LEASE, Kind
-from workflows.reconcile.naming import WATCHER_LEASE
 
 _log = logging.getLogger(__name__)
 T = TypeVar("T")

@@ -1,8 +1,4 @@
-"""The connection to Temporal, shared by worker, watcher and command line.
-
-An unreachable server is logged and retried. An unusable server (missing namespace or search attributes, refused
-credentials) is an error that includes the remedy.
-"""
+"""The connection to Temporal, shared by worker, watcher and CLI."""
 
 from __future__ import annotations
 
@@ -10,34 +6,168 @@ import asyncio
 import dataclasses
 import logging
 import re
+import ssl
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
 from datetime import timedelta
+from pathlib import Path
 from typing import Any
 
 from temporalio.api.enums.v1 import IndexedValueType
 from temporalio.api.operatorservice.v1 import ListSearchAttributesRequest, ListSearchAttributesResponse
 from temporalio.api.workflowservice.v1 import DescribeNamespaceRequest
-from temporalio.client import Client
+from temporalio.client import Client, TLSConfig
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.converter import DataConverter, DefaultFailureConverterWithEncodedAttributes
 from temporalio.runtime import Runtime
 from temporalio.service import HttpConnectProxyConfig, KeepAliveConfig, RPCError, RPCStatusCode
 from yarl import URL
 
-from activities.clients import proxies
+from activities.api.search import ALL as SEARCH
+from activities.clients import proxies, text_files
 from activities.clients.encryption import Sealed
+from activities.clients.keyfile import anonymous_file
 from activities.clients.payload_keys import NONE
-from worker.runtime import credentials
-from worker.runtime.credentials import BadCredentials
 from worker.runtime.telemetry.tracing import Tracing
 from worker.settings import ConnectionSettings
-from workflows.run.search import ALL as SEARCH
+
+_log = logging.getLogger(__name__)
+
+
+# -- credentials -------------------------------------------------------------------------------------------------------
+# Temporal credentials (TLS files and API key), and explanations for refused connections.
+#
+# The files are read for each connection, because they are rotated while the program runs.
+
+_REFUSED = frozenset({RPCStatusCode.UNAUTHENTICATED, RPCStatusCode.PERMISSION_DENIED})
+
+
+class BadCredentials(Exception):
+    """A credential file is unusable. The message includes the remedy."""
+
+
+@dataclass(frozen=True)
+class TemporalCredentials:
+    api_key: str | None = field(repr=False)
+    tls: TLSConfig | bool = field(repr=False)
+
+
+def read(settings: ConnectionSettings) -> TemporalCredentials:
+    """Reads the API key and the TLS files for Temporal. Either implies TLS. Raises BadCredentials."""
+    try:
+        api_key = _api_key(settings)
+        ca = _read_ca_bundle(settings.temporal_tls_ca)
+        (cert, key) = _read_client_key_pair(settings)
+    except OSError as error:
+        raise BadCredentials(
+            f"{error.filename} cannot be read ({error.strerror}): mount the Secret that contains it"
+        ) from None
+    domain = settings.temporal_tls_server_name
+    if not (ca or cert or domain):
+        return TemporalCredentials(api_key, settings.temporal_tls or api_key is not None)
+    return TemporalCredentials(
+        api_key, TLSConfig(server_root_ca_cert=ca, domain=domain, client_cert=cert, client_private_key=key)
+    )
+
+
+def _api_key(settings: ConnectionSettings) -> str | None:
+    try:
+        return settings.api_key()
+    except text_files.UnreadableContent as error:
+        source = settings.temporal_api_key_file or "C5C3_TEMPORAL_API_KEY"
+        raise BadCredentials(f"{source} {error}: it must contain the API key") from None
+
+
+def _read_ca_bundle(file: Path | None) -> bytes | None:
+    if file is None:
+        return None
+    try:
+        content = text_files.pem(text_files.read(file))
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=content.decode())
+    except (ssl.SSLError, text_files.UnreadableContent):
+        raise BadCredentials(
+            f"C5C3_TEMPORAL_TLS_CA {file} contains no certificate: use a PEM file with the CA certificate"
+        ) from None
+    return content
+
+
+def _read_client_key_pair(settings: ConnectionSettings) -> tuple[bytes, bytes] | tuple[None, None]:
+    cert = settings.temporal_tls_cert
+    key = settings.temporal_tls_key
+    if cert is None or key is None:
+        return None, None
+    pair = _read_pem("C5C3_TEMPORAL_TLS_CERT", cert), _read_pem("C5C3_TEMPORAL_TLS_KEY", key)
+    try:
+        with anonymous_file(pair[0]) as cert_file, anonymous_file(pair[1]) as key_file:
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(cert_file, key_file)
+    except ssl.SSLError:
+        raise BadCredentials(
+            f"C5C3_TEMPORAL_TLS_CERT {cert} and C5C3_TEMPORAL_TLS_KEY {key} are not a valid key pair: use PEM files"
+            " with a certificate and its private key"
+        ) from None
+    return pair
+
+
+def _read_pem(setting: str, file: Path) -> bytes:
+    try:
+        return text_files.pem(text_files.read(file))
+    except text_files.UnreadableContent as error:
+        raise BadCredentials(f"{setting} {file} {error}: use an unencrypted PEM file") from None
+
+
+def describe_rejection(failure: RPCError | RuntimeError, settings: ConnectionSettings) -> str | None:
+    """Explains a permanent connection failure with its remedy. Returns None if a retry may succeed.
+
+    The text is matched because the SDK reports connection failures as plain RuntimeErrors.
+    """
+    where = f"Temporal at {settings.temporal_address}"
+    error = str(failure)
+    refused = isinstance(failure, RPCError) and failure.status in _REFUSED
+    if refused or "code: Unauthenticated" in error or "code: PermissionDenied" in error:
+        return (
+            f"{where} denies access to namespace {settings.temporal_namespace!r}: check C5C3_TEMPORAL_NAMESPACE,"
+            " and C5C3_TEMPORAL_API_KEY or its file, or C5C3_TEMPORAL_TLS_CERT and C5C3_TEMPORAL_TLS_KEY"
+        )
+    if "received fatal alert: " in error:
+        alert = error.split("received fatal alert: ", 1)[1].split('"')[0]
+        return (
+            f"{where} rejected the client certificate ({alert}): set C5C3_TEMPORAL_TLS_CERT and C5C3_TEMPORAL_TLS_KEY"
+            " to a pair that it accepts"
+        )
+    if "NotValidForName" in error:
+        return (
+            f"the certificate of {where} does not match the host name: use a name from the certificate in"
+            " C5C3_TEMPORAL_ADDRESS or C5C3_TEMPORAL_TLS_SERVER_NAME"
+        )
+    if "InvalidCertificate(Expired" in error:
+        return f"the certificate of {where} has expired: renew it on the server"
+    if "InvalidCertificate(" in error:
+        why = error.split("InvalidCertificate(", 1)[1].split(")")[0]
+        return f"the certificate of {where} failed verification ({why}): set C5C3_TEMPORAL_TLS_CA to its CA's PEM file"
+    if "InvalidMessage(" in error:
+        return f"{where} does not use TLS: unset C5C3_TEMPORAL_TLS and the TLS file settings, or connect to a TLS port"
+    return None
+
+
+def tls_hint(failure: RPCError | RuntimeError, credentials: TemporalCredentials) -> str:
+    """Returns a hint on TLS if Temporal has dropped the connection without a reason, and "" for any other failure."""
+    if "after connection" not in str(failure):
+        return ""
+    if not credentials.tls:
+        return " (if it uses TLS, set C5C3_TEMPORAL_TLS=true)"
+    return " (if it requires a client certificate, check C5C3_TEMPORAL_TLS_CERT)"
+
+
+# -- the connection ----------------------------------------------------------------------------------------------------
+# The connection to Temporal, shared by worker, watcher and command line.
+#
+# An unreachable server is logged and retried. An unusable server (missing namespace or search attributes, refused
+# credentials) is an error that includes the remedy.
 
 _KEEP_ALIVE = KeepAliveConfig(interval_millis=15_000, timeout_millis=10_000)
 """A silent server is left after 25 seconds instead of 45. Temporal admits a ping every ten seconds."""
 
-_log = logging.getLogger(__name__)
 
 _LONGEST_PAUSE = 10.0
 _POLL_SECONDS = 30.0
@@ -89,7 +219,7 @@ async def connect(
     route = f" through the proxy {proxy.target_host} (see HTTPS_PROXY and NO_PROXY)" if proxy else ""
     while True:
         try:
-            login = await asyncio.to_thread(credentials.read, settings)
+            login = await asyncio.to_thread(read, settings)
             client = await Client.connect(
                 settings.temporal_address,
                 namespace=settings.temporal_namespace,
@@ -108,17 +238,17 @@ async def connect(
         except BadCredentials as error:
             raise TemporalUnusable(str(error)) from None
         except (RuntimeError, RPCError) as error:
-            if why := credentials.describe_rejection(error, settings):
+            if why := describe_rejection(error, settings):
                 raise TemporalUnusable(why) from None
             if not wait:
                 raise TemporalUnusable(
-                    f"Temporal at {settings.temporal_address} is unreachable{route}{credentials.tls_hint(error, login)}"
+                    f"Temporal at {settings.temporal_address} is unreachable{route}{tls_hint(error, login)}"
                     f" ({_short_cause(error)}): check the address"
                 ) from None
             _log.warning(
                 "waiting for Temporal at %s%s, retrying in %g s: %s",
                 settings.temporal_address,
-                route + credentials.tls_hint(error, login),
+                route + tls_hint(error, login),
                 pause,
                 _short_cause(error),
             )
@@ -135,7 +265,7 @@ async def follow_credentials(settings: ConnectionSettings, client: Client, use: 
         await asyncio.sleep(_POLL_SECONDS)
         in_use = client.service_client.config
         try:
-            on_disk = await asyncio.to_thread(credentials.read, settings)
+            on_disk = await asyncio.to_thread(read, settings)
             if on_disk.tls != in_use.tls:
                 # Keep the converter, because a rotation of the payload keys may be in progress.
                 client = await connect(

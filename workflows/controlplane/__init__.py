@@ -1,1 +1,1 @@
-"""Serves a ControlPlane that no other operator serves: probes its admin login, and writes its Secrets and stores."""
+"""The workflow of a ControlPlane."""

@@ -1,1 +1,1 @@
-"""CredentialRotation. `kind.py` has the declaration."""
+"""The workflow of a CredentialRotation."""

@@ -1,1 +1,1 @@
-"""KeystoneApplicationCredential: a login that is rotated with an overlap."""
+"""The workflows of a KeystoneApplicationCredential."""

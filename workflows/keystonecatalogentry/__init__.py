@@ -1,1 +1,1 @@
-"""KeystoneCatalogEntry. `kind.py` has the declaration."""
+"""The workflows of a KeystoneCatalogEntry."""

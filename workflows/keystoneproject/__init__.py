@@ -1,1 +1,1 @@
-"""KeystoneProject, the kind to read first. Start with `kind.py`, then `decide.py`."""
+"""The workflows of a KeystoneProject."""

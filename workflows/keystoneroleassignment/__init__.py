@@ -1,1 +1,1 @@
-"""KeystoneRoleAssignment: one role of an ordered user, or of an existing group, on an ordered project."""
+"""The workflows of a KeystoneRoleAssignment."""

@@ -1,1 +1,1 @@
-"""KeystoneService: a catalog entry, a service account, and the delivery of its password."""
+"""The workflows of a KeystoneService."""

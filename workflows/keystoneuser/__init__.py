@@ -1,1 +1,1 @@
-"""KeystoneUser: a user, and the delivery and rotation of its password."""
+"""The workflows of a KeystoneUser."""

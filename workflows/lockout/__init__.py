@@ -1,1 +1,1 @@
-"""The workflow and decisions of a lockout (`c5c3-orders revoke`). `workflows.api.lockout` models its Lease."""
+"""The workflow behind `c5c3-orders revoke`."""

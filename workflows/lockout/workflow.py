@@ -12,9 +12,9 @@ from datetime import timedelta
 from temporalio import workflow
 
 with workflow.unsafe.imports_passed_through():
-    from workflows.lockout import contract
-    from workflows.lockout.contract import LeaseRef, NextPass
-    from workflows.reconcile.retries import RETRY
+    from activities.api.retries import RETRY
+    from activities.lockout import contract
+    from activities.lockout.contract import LeaseRef, NextPass
 
 _PASSES = 40
 """How often a run executes the activity before it continues as new. This keeps its history below 500 events."""

@@ -1,1 +1,1 @@
-"""A schema, the OpenBao role that issues credentials for it, and the credential delivered beside the order."""
+"""The workflows of a MariaDBDatabase."""

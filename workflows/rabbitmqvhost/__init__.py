@@ -1,1 +1,1 @@
-"""RabbitMQVhost. `kind.py` has the declaration."""
+"""The workflows of a RabbitMQVhost."""

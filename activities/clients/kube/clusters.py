@@ -16,14 +16,14 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
+from activities.api.kinds import SECRET
 from activities.clients import text_files
 from activities.clients.kube import kubeconfig as kubeconfigs
 from activities.clients.kube.cluster import Cluster, ClusterReader, Object
+from activities.clients.kube.connection import Renew
 from activities.clients.kube.kubeconfig import BadKubeconfig as BadKubeconfig
-from activities.clients.kube.renewal import Renew
 from activities.clients.kube.target import TargetCluster
 from activities.clients.kube.transport import Transport
-from workflows.api.kinds import SECRET
 
 REGISTRATION_LABEL = {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}
 """Label of a registration Secret. The Secret is named after the cluster and has the key `kubeconfig`."""

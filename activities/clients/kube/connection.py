@@ -1,26 +1,196 @@
-"""Sends the requests to one API server: time limits, renewed logins, requested pauses, and a cluster that is down."""
+"""Sends the requests to one API server."""
 
 from __future__ import annotations
 
 import asyncio
+import enum
+import logging
+import random
 import time
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager, ExitStack, aclosing
+from contextvars import Context
 from dataclasses import dataclass
+from email.utils import mktime_tz, parsedate_tz
 from typing import Any
 
 import aiohttp
 from opentelemetry import trace
 
+from activities.api.kinds import CONTROL_PLANE, Kind
 from activities.clients import slots
-from activities.clients.errors import ClusterError, ClusterOutage, ImplausibleResponse, ListTooLarge
-from activities.clients.kube import documents, responses
-from activities.clients.kube.bodies import Bodies
-from activities.clients.kube.documents import MIB, Implausible, TooLarge
-from activities.clients.kube.overload import RetryAfterPauses
-from activities.clients.kube.renewal import Renew, RenewalCause, TransportRenewer
+from activities.clients.errors import ClusterError, ClusterOutage, ImplausibleResponse, ListTooLarge, Overloaded
+from activities.clients.kube import bodies
+from activities.clients.kube import transport as responses
+from activities.clients.kube.bodies import MIB, Bodies, Implausible, TooLarge
 from activities.clients.kube.transport import Transport
-from workflows.api.kinds import CONTROL_PLANE, Kind
+
+_log = logging.getLogger(__name__)
+
+
+# -- overload ----------------------------------------------------------------------------------------------------------
+# Obeys an API server's `Retry-After`: no request or watch of the client begins before that time.
+#
+# A short pause is waited out. During a longer pause requests fail without being sent, so that they occupy no slot of
+# the worker, and the error carries the remaining time. A pause that is caused by the server's cache of one kind applies
+# only to that kind, because one broken definition must not stop the others.
+
+PATIENCE_SECONDS = 4.0
+"""How long one request waits for pauses in all."""
+
+_LONGEST_SECONDS = 300.0
+_CACHE_NOT_READY = "storage is (re)initializing"
+
+
+class RetryAfterPauses:
+    """The pauses that one API server has requested."""
+
+    def __init__(self) -> None:
+        self._until: dict[Kind | None, float] = {}
+        self._messages: dict[Kind | None, str] = {}
+
+    def record(self, kind: Kind, error: ClusterError, retry_after: str) -> bool:
+        """Starts the pause that the header `Retry-After` requests, in seconds or as a date. False if there is none."""
+        seconds = _parse_retry_after(retry_after)
+        if not (seconds > 0 and error.transient):
+            return False
+        concerns_whole_server = error.status in (429, 503) and _CACHE_NOT_READY not in str(error)
+        scope = None if concerns_whole_server else kind
+        self._until[scope] = max(self._until.get(scope, 0.0), time.monotonic() + min(seconds, _LONGEST_SECONDS))
+        self._messages[scope] = error.message
+        return True
+
+    async def wait(self, kind: Kind, context: str, started_at: float) -> None:
+        """Waits until the server's pauses for this kind are over.
+
+        Raises `Overloaded` instead if they end more than `PATIENCE_SECONDS` after `started_at`, the request's start.
+        """
+        while True:
+            now = time.monotonic()
+            until = max(self._until.get(None, 0.0), self._until.get(kind, 0.0))
+            if until <= now:
+                return
+            # Add jitter, so that the waiting requests are not all sent at the same moment.
+            seconds = (until - now) * random.uniform(1, 1.1)
+            if until > started_at + PATIENCE_SECONDS:
+                raise Overloaded(context, seconds, self._messages[kind] if until == self._until.get(kind) else "")
+            await asyncio.sleep(seconds)
+
+
+def _parse_retry_after(value: str) -> float:
+    try:
+        date = parsedate_tz(value)
+        return mktime_tz(date) - time.time() if date else float(value)
+    except (ValueError, OverflowError):
+        return 0.0
+
+
+# -- renewal -----------------------------------------------------------------------------------------------------------
+# Replaces a connection's transport when its login has ended or the server's certificate is no longer trusted.
+#
+# The source (a kubeconfig, the pod's files, a registration) is read again. One renewal runs at a time, and every
+# request that failed on the previous transport waits for it. A renewal that did not help is repeated only after a
+# pause.
+
+PAUSE_SECONDS = 1.0
+"""Minimum interval between two renewals for one cause, unless the first has helped. A Lease outlasts several."""
+PLUGIN_PAUSE_SECONDS = 10.0
+"""The same, if a renewal runs a login plugin."""
+_KEPT = 2
+"""How many replaced transports stay open for their requests and watches."""
+
+Renew = Callable[[], Awaitable[Transport]]
+"""Reads the source again."""
+
+
+class RenewalCause(enum.Enum):
+    """Why a transport is replaced. The values are for the log."""
+
+    REJECTED = "authentication failed"
+    EXPIRED = "authentication has expired"
+    UNTRUSTED = "the TLS handshake failed"
+
+
+class TransportRenewer:
+    """Holds the current transport to one API server, and replaces it by calling `renew`, if that is given."""
+
+    def __init__(self, transport: Transport, renew: Renew | None, cluster_description: str) -> None:
+        self.transport = transport
+        self._renew = renew
+        self._cluster_description = cluster_description
+        self._previous: list[Transport] = []
+        self._running: asyncio.Task[None] | None = None
+        self._paused_until: dict[RenewalCause, float] = {}
+
+    @property
+    def is_running(self) -> bool:
+        return self._running is not None and not self._running.done()
+
+    async def replace(self, failed_transport: Transport, cause: RenewalCause) -> bool:
+        """Returns True once a newer transport has replaced `failed_transport`, and False if that is not possible."""
+        if self._renew is None:
+            return False
+        is_paused = time.monotonic() < self._paused_until.get(cause, 0.0)
+        if failed_transport is self.transport and not self.is_running and not is_paused:
+            # All requests share the renewal, so it must not inherit the trace or log context of the first one.
+            self._running = asyncio.create_task(self._run(self._renew, cause), context=Context())
+        if failed_transport is self.transport and self._running is not None:
+            # Use `asyncio.wait`, so that a timeout of this request does not cancel the shared renewal.
+            await asyncio.wait([self._running])
+        return failed_transport is not self.transport
+
+    def answered(self, transport: Transport, status: int) -> None:
+        """Records a response. If it shows that the last renewal has helped, the next renewal needs no pause."""
+        if transport is not self.transport:
+            return
+        self._paused_until.pop(RenewalCause.UNTRUSTED, None)
+        if status != 401:
+            self._paused_until.pop(RenewalCause.REJECTED, None)
+
+    async def close(self) -> None:
+        if self._running is not None and not self._running.done():
+            self._running.cancel()
+            await asyncio.wait([self._running])
+        for transport in (*self._previous, self.transport):
+            await transport.close()
+
+    async def _run(self, renew: Renew, cause: RenewalCause) -> None:
+        if cause is RenewalCause.REJECTED and self.transport.plugin_credentials:
+            self.transport.plugin_credentials.discard()
+        try:
+            renewed = await renew()
+        except Exception as error:
+            _log.warning(
+                "%s%s, and the credentials cannot be renewed: %s", cause.value, self._cluster_description, error
+            )
+            return
+        finally:
+            # Expired credentials always come from an exec plugin. Running a plugin is expensive, so
+            # wait longer before the next renewal.
+            runs_plugin = self.transport.has_expired
+            self._paused_until[cause] = time.monotonic() + (PLUGIN_PAUSE_SECONDS if runs_plugin else PAUSE_SECONDS)
+        if renewed.server != self.transport.server:
+            # Keep the old transport, because a step must not read from one cluster and then write to another.
+            _log.warning(
+                "%s%s, and the kubeconfig now points to a different server, %s",
+                cause.value,
+                self._cluster_description,
+                renewed.server,
+            )
+            return
+        if renewed.has_same_settings(self.transport):
+            # The settings are unchanged, so keep the old transport, whose open connections may still work.
+            self.transport.plugin_credentials = renewed.plugin_credentials
+            return
+        self._previous.append(self.transport)
+        self.transport = renewed
+        if len(self._previous) > _KEPT:
+            # Close the oldest transport. Any watches that still use it will reconnect.
+            await self._previous.pop(0).close()
+
+
+# -- requests ----------------------------------------------------------------------------------------------------------
+# Sends the requests to one API server: time limits, renewed logins, requested pauses, and a cluster that is down.
 
 REQUEST_SECONDS = 10.0
 # Watches do not count toward this limit.
@@ -35,7 +205,7 @@ SILENT = "Silent"
 """Error reason of a watch that received nothing for too long."""
 PAGE_BYTES = 32 * MIB
 """The limit on the memory of a page that could be requested with fewer objects."""
-_UNPADDED_BYTES = documents.KEPT_BYTES // 64
+_UNPADDED_BYTES = bodies.KEPT_BYTES // 64
 """No text of this size needs `documents.shrink`."""
 _NO_ANSWER = (TimeoutError, aiohttp.ClientError, OSError)
 
@@ -170,7 +340,7 @@ class Connection:
     def _parse_event(self, request: Request, line: bytes) -> dict[str, Any]:
         """Returns an event `{type, object}`. Raises `Implausible`, or the `ClusterError` that ends the watch."""
         with self.bodies.processing():
-            event = documents.parse(line) or {}
+            event = bodies.parse(line) or {}
             type_, body = event.get("type"), event.get("object")
             if type_ not in ("ADDED", "MODIFIED", "DELETED", "BOOKMARK", "ERROR") or not isinstance(body, dict):
                 raise Implausible("a line of the watch is not an event")
@@ -204,7 +374,7 @@ class Connection:
         try:
             data = await self.bodies.read(response.content)
             with self.bodies.processing():
-                body = documents.parse(data, PAGE_BYTES if is_page else documents.MOST_PARSED_BYTES)
+                body = bodies.parse(data, PAGE_BYTES if is_page else bodies.MOST_PARSED_BYTES)
                 if is_refusal or request.for_one:
                     _drop_padding(request.kind, body, len(data))
                 elif body and isinstance(items := body.get("items"), list) and len(items) == 1:
@@ -291,4 +461,4 @@ class Connection:
 def _drop_padding(kind: Kind, body: object, text_bytes: int) -> None:
     # Only the platform team writes a ControlPlane, and its thousands of assignments are no padding.
     if text_bytes > _UNPADDED_BYTES and kind != CONTROL_PLANE:
-        documents.shrink(body)
+        bodies.shrink(body)

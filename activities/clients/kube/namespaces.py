@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 
+from activities.api.kinds import NAMESPACE, Kind
+from activities.api.order import OrderRef
+from activities.api.origin import NamespaceIdentity
+from activities.api.times import parse_rfc3339
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import ClusterReader, Object
-from workflows.api.kinds import NAMESPACE, Kind
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.origin import NamespaceIdentity
-from workflows.reconcile.times import parse_rfc3339
 
 _MOST = 10_000
 _UID = re.compile("[-0-9A-Za-z]{1,64}")

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import aclosing
 
+from activities.api.kinds import CONTROL_PLANE, Kind
 from activities.clients.kube.cluster import ClusterReader, Object
-from workflows.api.kinds import CONTROL_PLANE, Kind
 
 
 async def list_in_plane_namespaces(

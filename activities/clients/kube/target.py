@@ -1,6 +1,6 @@
 """The client for a target cluster, whose administrator controls every response.
 
-It returns only the fields that `workflows.api.validation` has rules for, and only values of the right shape. An object
+It returns only the fields that `activities.api.validation` has rules for, and only values of the right shape. An object
 must also have the namespace and the name that were requested, so that it cannot pose as another object in a cache. A
 list or a watch skips any other object, and a request for one object fails.
 
@@ -14,14 +14,14 @@ from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
 from typing import Any
 
+from activities.api.kinds import NAMESPACE, Kind
+from activities.api.validation import objects
+from activities.api.validation.on_targets import SPECS
+from activities.api.validation.order import OrderBody, validate_order
+from activities.api.validation.rules import Fields, Findings
 from activities.clients.errors import ClusterError
-from activities.clients.kube import responses
+from activities.clients.kube import transport
 from activities.clients.kube.cluster import Cluster, Object
-from workflows.api.kinds import NAMESPACE, Kind
-from workflows.api.orders.on_targets import SPECS
-from workflows.api.validation import objects
-from workflows.api.validation.order import OrderBody, validate_order
-from workflows.api.validation.rules import Fields, Findings
 
 _REVIEW_GROUPS = ("authentication.k8s.io", "authorization.k8s.io")
 _CHANGES = ("ADDED", "MODIFIED", "DELETED")
@@ -93,7 +93,7 @@ class TargetCluster(Cluster):
         return meta
 
     def _malformed(self, kind: Kind) -> ClusterError:
-        return responses.unreadable_response_error(f"requesting {kind.plural} on cluster {self.name}", 200)
+        return transport.unreadable_response_error(f"requesting {kind.plural} on cluster {self.name}", 200)
 
     def _log_skipped(self, kind: Kind, count: int) -> None:
         # Log at debug level, because a cluster can send any number of them.

@@ -14,9 +14,9 @@ from contextlib import suppress
 from contextvars import Context
 from typing import Any, Protocol
 
+from activities.api.kinds import SECRET, Kind
 from activities.clients.errors import ClusterError
-from activities.clients.kube import documents
-from workflows.api.kinds import SECRET, Kind
+from activities.clients.kube import bodies
 
 Event = dict[str, Any]
 """A watch event: `{type, object}`."""
@@ -30,7 +30,7 @@ _SILENT_SECONDS = 5.0
 """A watch in use is reopened after this much silence. Its connection may be dead, and steps wait little longer."""
 _PAUSE_SECONDS = 0.2
 _REMEMBERED = 128
-_REMEMBERED_BYTES = 2 * documents.MIB
+_REMEMBERED_BYTES = 2 * bodies.MIB
 
 _log = logging.getLogger(__name__)
 
@@ -161,7 +161,7 @@ class _SharedWatch:
             self._timeout.reschedule(asyncio.get_running_loop().time() + seconds)
 
     def _publish(self, version: int, event: Event) -> None:
-        size = documents.size_of(event)
+        size = bodies.size_of(event)
         self._recent.append((version, event, size))
         self._recent_bytes += size
         while len(self._recent) > _REMEMBERED or self._recent_bytes > _REMEMBERED_BYTES:

@@ -1,8 +1,4 @@
-"""One connection to OpenBao: its token, its requests and its error messages.
-
-Credentials are passed explicitly. Environment variables, dotfiles and proxies are ignored. The client key is in an
-anonymous in-memory file only while OpenSSL reads it.
-"""
+"""One connection to OpenBao: its token, its requests and its error messages."""
 
 from __future__ import annotations
 
@@ -23,14 +19,83 @@ import requests.adapters
 import urllib3
 from opentelemetry import trace
 
+from activities.api.openbao import LOGIN_OPTIONS, ONBOARDING, READ_ONLY, OpenBaoAddress, creds_path
 from activities.clients import text_files
 from activities.clients.errors import NoConnection, OpenBaoError
 from activities.clients.keyfile import anonymous_file
-from activities.clients.metrics import openbao_request
-from activities.clients.openbao import database_errors
-from activities.clients.openbao.consistency import read_own_writes
-from activities.clients.spans import request_span
-from workflows.api.openbao import LOGIN_OPTIONS, ONBOARDING, OpenBaoAddress, creds_path
+from activities.clients.telemetry import openbao_request, request_span
+
+_log = logging.getLogger(__name__)
+
+
+# -- consistency -------------------------------------------------------------------------------------------------------
+# Lets a client read its own writes on an OpenBao with standby nodes.
+#
+# A standby forwards writes to the active node, but answers reads from its own copy, which lags. From version 2.7 on,
+# the response to a write has the storage's index. A standby that has not reached a request's index forwards that
+# request too.
+
+_INDEX = "X-Vault-Index"
+
+
+def read_own_writes(session: requests.Session) -> None:
+    """Sends the index of the session's latest write with each of its later requests."""
+
+    def remember_index(response: requests.Response, **_options: object) -> None:
+        if index := response.headers.get(_INDEX):
+            session.headers.update({_INDEX: index, "X-Vault-Inconsistent": "forward-active-node"})
+
+    session.hooks["response"].append(remember_index)
+
+
+# -- database errors ---------------------------------------------------------------------------------------------------
+# Recognises the MariaDB's faults in OpenBao's responses, so that a message begins with the system that is at fault.
+#
+# OpenBao passes on the text of its SQL driver, with the same status as for a fault of its own.
+
+NO_CONNECTION = "failed to find entry for connection"
+
+_SQL_ERROR = re.compile(r"\bError (\d+)(?: \([0-9A-Z]{5}\))?: ")
+"""The prefix of a database error in OpenBao's response, with or without the SQL state."""
+
+# The order matters, because `cause_of` returns the message of the first pattern that matches.
+_CAUSES = {
+    NO_CONNECTION: f"OpenBao has no connection configured for this MariaDB server: run {ONBOARDING}.",
+    READ_ONLY: "The MariaDB Service points to a read-only server, as happens during a switchover or maintenance.",
+    r"Error (1045|3159)\b": (
+        f"MariaDB denied access to OpenBao. If its root password or TLS settings changed, rerun {ONBOARDING}."
+    ),
+    "x509: ": f"MariaDB's certificate was rejected by OpenBao. If its CA was renewed, rerun {ONBOARDING}.",
+    "server does not support TLS": "MariaDB does not offer TLS, but spec.infrastructure.database.tls requires it.",
+    _SQL_ERROR.pattern: "MariaDB returned an error to OpenBao.",
+    r"(dial|read|write) tcp|(invalid|bad) connection|unexpected EOF": (
+        "MariaDB is unreachable from OpenBao, or is dropping its connections."
+    ),
+}
+
+SILENT = "MariaDB is probably not responding to OpenBao, since OpenBao responded to the previous request."
+"""The cause if a request that runs statements has timed out."""
+
+
+def sql_error_number(text: str) -> int:
+    """Returns the MariaDB's error number in OpenBao's error, or 0."""
+    sql_error = _SQL_ERROR.search(text)
+    return int(sql_error[1]) if sql_error else 0
+
+
+def cause_of(text: str) -> str:
+    """Returns one or two sentences on the error of a request that runs statements. Empty for a fault of OpenBao."""
+    for pattern, cause in _CAUSES.items():
+        if re.search(pattern, text):
+            return cause
+    return ""
+
+
+# -- requests ----------------------------------------------------------------------------------------------------------
+# One connection to OpenBao: its token, its requests and its error messages.
+#
+# Credentials are passed explicitly. Environment variables, dotfiles and proxies are ignored. The client key is in an
+# anonymous in-memory file only while OpenSSL reads it.
 
 ROLE = "c5c3-operator"
 _CONNECT_SECONDS = 5.0
@@ -78,7 +143,6 @@ _OTHER_AUTHORITY = frozenset({2, 7, 18, 19, 20, 21})
 """OpenSSL's codes (X509_V_ERR_…) for a chain that does not end at a known authority, or is not signed by it. A wrong
 name or date has others."""
 
-_log = logging.getLogger(__name__)
 _tracer = trace.get_tracer("c5c3.openbao")
 
 Body = dict[str, Any]
@@ -149,7 +213,7 @@ class OpenBaoConnection:
                 cause = _root_cause(error)
                 text = f"OpenBao did not respond to {method} {path}: {_describe_cause(cause)}"
                 if _runs_statements(path) and isinstance(error, requests.ReadTimeout):
-                    text = f"{database_errors.SILENT} {text}"
+                    text = f"{SILENT} {text}"
                 reason = type(cause).__name__
                 raise OpenBaoError(self._redacted(text), reason=reason, untrusted=_is_untrusted_ca(cause)) from None
             span.set_attribute("http.response.status_code", status)
@@ -164,11 +228,11 @@ class OpenBaoConnection:
             return None
         is_from_proxy = status == 503 and "errors" not in (_parse_json_object(data) or {})
         hint = _NO_BACKEND if is_from_proxy else _error_hint(status, path, text)
-        error_type = NoConnection if database_errors.NO_CONNECTION in text else OpenBaoError
+        error_type = NoConnection if NO_CONNECTION in text else OpenBaoError
         raise error_type(
             f"{hint}OpenBao returned {status} for {method} {path}: {text}",
             status,
-            sql=database_errors.sql_error_number(text),
+            sql=sql_error_number(text),
             closed=_NOT_ALLOWED in text,
         )
 
@@ -290,7 +354,7 @@ def _runs_statements(path: str) -> bool:
 
 def _error_hint(status: int, path: str, text: str) -> str:
     """Returns the cause of this response or what an administrator can do about it, or an empty string."""
-    if _runs_statements(path) and status in (400, 500) and (cause := database_errors.cause_of(text)):
+    if _runs_statements(path) and status in (400, 500) and (cause := cause_of(text)):
         return f"{cause} "
     if path.startswith(creds_path("")):
         if status == 403:

@@ -13,9 +13,9 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
+from activities.api.openbao import ENGINE, TAKEN, OpenBaoAddress, ReadOnlyScript, creds_path
 from activities.clients import slots, text_files
 from activities.clients.errors import OpenBaoError, UsersNotRevoked
-from workflows.api.openbao import ENGINE, TAKEN, OpenBaoAddress, ReadOnlyScript, creds_path
 
 if TYPE_CHECKING:
     from activities.clients.openbao.connection import Body, OpenBaoConnection

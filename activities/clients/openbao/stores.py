@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from activities.api.kinds import SECRET_STORE, STORE_KINDS
+from activities.api.openbao import OpenBaoAddress, VaultProvider
 from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import ClusterReader
-from workflows.api.kinds import SECRET_STORE, STORE_KINDS
-from workflows.api.openbao import OpenBaoAddress, VaultProvider
 
 
 class UnsupportedProvider(OpenBaoError):

@@ -18,12 +18,12 @@ from keystoneauth1.session import Session
 from opentelemetry import trace
 from yarl import URL
 
+from activities.api.documents import LimitedLoader
 from activities.clients import proxies
 from activities.clients.errors import CredentialRejected, OpenStackError
 from activities.clients.keyfile import anonymous_file
 from activities.clients.openstack import authentication
-from activities.clients.spans import request_span
-from workflows.api.documents import LimitedLoader
+from activities.clients.telemetry import request_span
 
 _LOGIN_SECONDS = 60
 """Longer than a step waits, so that a slow Keystone's rejection is still recorded."""

@@ -1,1 +1,1 @@
-"""The steps of a KeystoneService."""
+"""Everything about a KeystoneService except its workflows."""

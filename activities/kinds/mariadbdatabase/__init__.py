@@ -1,1 +1,1 @@
-"""The steps and the removal of a MariaDBDatabase."""
+"""Everything about a MariaDBDatabase except its workflows."""

@@ -1,146 +1,255 @@
-"""Copies the credential that External Secrets has fetched into the Secret beside a MariaDBDatabase."""
+"""Decides on the Secret beside a MariaDBDatabase."""
 
 from __future__ import annotations
 
-import asyncio
-import logging
-import time
-from base64 import b64encode
-from contextlib import suppress
-from dataclasses import replace
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import timedelta
+from enum import Enum
+from typing import Any
+from urllib.parse import quote, urlencode
 
-from activities.clients.errors import ClusterError
-from activities.clients.kube.cluster import Object
-from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
-from activities.kinds.mariadbdatabase.context import DatabaseContext, cluster_unavailable
-from activities.step.context import StepContext
-from activities.step.functions import implements
-from workflows.api.child import Child
-from workflows.api.kinds import EXTERNAL_SECRET, MARIADB, SECRET
-from workflows.api.secret import decode_secret_data
-from workflows.delivery.address import Address
-from workflows.mariadbdatabase import delivery, kind, manifests, reasons
-from workflows.mariadbdatabase.delivery import SecretContent
-from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import ObjectKey, fingerprint, mention, parse_child
+from activities.api.address import Address
+from activities.api.child import Child
+from activities.api.controlplane import ControlPlane
+from activities.api.decision import Decision, mention
+from activities.api.openbao import ONBOARDING
+from activities.api.requests import LiveCredential
+from activities.api.rotation import Lifetime
+from activities.api.secret import URL
+from activities.api.times import parse_rfc3339
+from activities.api.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+from activities.delivery.mariadb import Server, service
+from activities.delivery.secret import DesiredSecret, decide_secret
+from activities.kinds.mariadbdatabase import manifests, reasons
+from activities.kinds.mariadbdatabase.manifests import DatabaseOrder
+from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseSpec, MariaDBDatabaseStatus
+from activities.kinds.mariadbdatabase.sql import CHARACTER_SET, DEFAULT_TTL
 
-_log = logging.getLogger(__name__)
+# -- unconfirmed servers -----------------------------------------------------------------------------------------------
+# Describes the servers of a replicated MariaDB that have not confirmed a revocation.
 
-_STATUS_SECONDS = 3.0
-"""How long to wait for External Secrets to update `refreshTime` after it has written the Secret."""
+MAY_STAY_OPEN = "Connections of the revoked logins may stay open"
+"""Every remark on such connections begins with these words."""
 
 
-@implements(kind.DELIVER)
-async def deliver_database(step_context: StepContext) -> Decision:
-    """Writes the credential and the database's address into the Secret beside the order."""
-    ctx = DatabaseContext.from_context(step_context)
-    try:
-        address = delivery.address(ctx.order, await _read_server(ctx))
-        if address is None:
-            return delivery.report_missing_address(ctx.order)
-        ca = await _read_ca(ctx)
-    except (UnregisteredCluster, BadKubeconfig) as error:
-        return cluster_unavailable(reasons.DELIVERY_READY, ctx.plane, error)
+class ServerFault(Enum):
+    """The reason why a server has not confirmed. Each value continues a sentence that names the servers."""
 
-    name = manifests.credentials_name(ctx.inputs.ref)
-    credential, external_secret = await asyncio.gather(
-        ctx.read_once(ctx.management, SECRET, ctx.plane.namespace, name),
-        ctx.read_once(ctx.management, EXTERNAL_SECRET, ctx.plane.namespace, name),
+    NOT_SET_UP = f"where OpenBao has no connection configured until the platform team reruns {ONBOARDING}"
+    UNANSWERED = "where OpenBao's statements failed or timed out, so the credentials may still work there"
+    REFUSED = "where OpenBao's user lacks permission to close connections"
+    LAGS = "where the credentials still work until replication has caught up"
+
+    @property
+    def may_pass(self) -> bool:
+        """True if the fault usually passes without an administrator, so that a deletion waits for it."""
+        return self in (ServerFault.UNANSWERED, ServerFault.LAGS)
+
+
+def describe_unconfirmed(faults: Mapping[Server, ServerFault]) -> str:
+    """Returns the remark that names these servers. It is empty without faults."""
+    places = []
+    for fault in ServerFault:
+        if pods := [server.pod for server in sorted(faults) if faults[server] is fault]:
+            places.append(f"on {', '.join(pods)}, {fault.value}")
+    if not places:
+        return ""
+    return (
+        f"{MAY_STAY_OPEN} {', and '.join(places)}. Once that is fixed, repeat the `rotate --now` or `revoke` command"
+        " to close the connections. Until then, only the database administrator can close them (SHOW PROCESSLIST,"
+        " KILL)."
     )
-    values = _secret_data(ctx, address, decode_secret_data(credential), ca)
-    fingerprints = {key: fingerprint(value) for key, value in values.items()}
-    return await _deliver(ctx, SecretContent(address, fingerprints, _refresh_time(external_secret)), values)
 
 
-async def _deliver(ctx: DatabaseContext, content: SecretContent, values: dict[str, bytes]) -> Decision:
-    order = ctx.order
-    secret = manifests.delivered_secret_manifest(order)
+# -- the Secret --------------------------------------------------------------------------------------------------------
+# Decides on the Secret beside the order: the database's address and the Secret's content.
+#
+# Secrets are compared by fingerprints. Their values never reach a decision. The Secret has no backup, because
+# OpenBao issues the credential itself.
 
-    def fill(body: Object) -> Object:
-        return {**body, "data": {key: b64encode(value).decode() for key, value in values.items()}}
-
-    async with ctx.projection_over({SECRET: ctx.order_cluster}, fill=fill) as projection:
-        await projection.get(secret)
-        former_user = _username_fingerprint(projection.observed.get(secret))
-        decision = await projection.drive(
-            lambda observed: delivery.decide_delivery(order, content, observed.get(secret))
-        )
-        live = projection.observed.get(secret)
-
-    if ctx.read_only or former_user in ("", _username_fingerprint(live)):
-        return decision
-    # The Secret now has a different database user, so wait for that user's fetch time, which the status reports.
-    refreshed_at = await _await_refresh_time(ctx, content.refreshed_at)
-    details = {**ctx.log, "username": values["username"].decode(errors="replace"), "refreshTime": refreshed_at}
-    _log.info("delivered a refreshed database credential", extra=details)
-    return delivery.decide_delivery(order, replace(content, refreshed_at=refreshed_at), live)
+CA = "ca.crt"
+LOGIN_KEYS = ("username", "password")
+KEYS = ("host", "port", "database", *LOGIN_KEYS)
+URL_KEY = "url"
+OPEN_CONNECTIONS = (
+    f"{MAY_STAY_OPEN}, because OpenBao or MariaDB denied the request to close them. The"
+    " worker's log has the cause. Ask the database administrator to close them (SHOW PROCESSLIST, KILL)."
+)
+_CLOSED_CONNECTIONS = "Their connections are closed."
+_OBJECTS_STAY = "Views, triggers, routines and events created by the revoked users are kept and continue to work."
 
 
-def _secret_data(
-    ctx: DatabaseContext, address: Address, credential: dict[str, bytes], ca: bytes | None
-) -> dict[str, bytes]:
-    """Returns the data of the delivered Secret. `ca` is None if no CA is delivered."""
-    user = credential.get("username", b"")
-    password = credential.get("password", b"")
-    values = {
-        "host": address.host.encode(),
-        "port": str(address.port).encode(),
-        "database": ctx.wanted_schema.encode(),
-        "username": user,
-        "password": password,
-    }
-    if ca is not None:
-        values[delivery.CA] = ca
-    if delivery.wants_url(ctx.spec):
-        values[delivery.URL_KEY] = delivery.url(ctx.order, address, user, password, tls=ca is not None).encode()
-    return values
+@dataclass(frozen=True)
+class SecretContent:
+    """Describes what is to be delivered.
 
-
-async def _read_server(ctx: DatabaseContext) -> Child | None:
-    """Reads the MariaDB, whose spec decides on the Service and the port. None if the order does not use the Service."""
-    if not delivery.uses_service(ctx.order):
-        return None
-    server = manifests.mariadb(ctx.order)
-    keystone_cluster = await ctx.clusters.get(ctx.plane.keystone_cluster)
-    raw = await ctx.read_once(keystone_cluster, *ObjectKey.of(server))
-    if raw is None:
-        raise ClusterError(f"reading {mention(server)}", 404, "NotFound", "so its address is unknown")
-    return parse_child(MARIADB, raw)
-
-
-async def _read_ca(ctx: DatabaseContext) -> bytes | None:
-    """Returns the database's CA certificate. None if there is none to deliver, and empty while it is missing."""
-    name = delivery.ca_secret(ctx.plane)
-    if name is None:
-        return None
-    if not name:
-        return b""
-    keystone_cluster = await ctx.clusters.get(ctx.plane.keystone_cluster)
-    secret = await keystone_cluster.get(SECRET, ctx.plane.keystone_namespace, name)
-    return decode_secret_data(secret).get(delivery.CA, b"")
-
-
-async def _await_refresh_time(ctx: DatabaseContext, refresh_time: str) -> str:
-    """Waits briefly for a `refreshTime` that the order has not reported yet, and returns the latest one.
-
-    External Secrets writes its Secret first, which triggers this step, and its own status a moment later.
+    address       at which the order's cluster reaches the MariaDB
+    data          the fingerprint of each value. A value that is missing or empty has an empty fingerprint
+    refreshed_at  when External Secrets has fetched the credential
     """
-    name = manifests.credentials_name(ctx.inputs.ref)
-    reported = ctx.inputs.order.status.get("credentialsRefreshedAt")
-    deadline = time.monotonic() + min(_STATUS_SECONDS, ctx.seconds_left)
-    # Ignore a failed read, because the credential has already been delivered.
-    with suppress(ClusterError):
-        while refresh_time == reported and time.monotonic() < deadline:
-            await asyncio.sleep(_STATUS_SECONDS / 10)
-            external_secret = await ctx.management.get(EXTERNAL_SECRET, ctx.plane.namespace, name)
-            refresh_time = _refresh_time(external_secret) or refresh_time
-    return refresh_time
+
+    address: Address
+    data: Mapping[str, str]
+    refreshed_at: str = ""
 
 
-def _refresh_time(external_secret: Object | None) -> str:
-    return parse_child(EXTERNAL_SECRET, external_secret).status.refresh_time if external_secret else ""
+def uses_service(order: DatabaseOrder) -> bool:
+    """True if the order is on the MariaDB's cluster. Other clusters need the plane's published endpoint."""
+    return order.ref.cluster == order.plane.keystone_cluster
 
 
-def _username_fingerprint(secret: Child | None) -> str:
-    """Returns the fingerprint of the user name in this Secret, or an empty string."""
-    return secret.data.get("username", "") if secret else ""
+def address(order: DatabaseOrder, server: Child | None = None) -> Address | None:
+    """Returns the address to deliver. None if the order needs a published endpoint and the plane has no valid one."""
+    if uses_service(order):
+        return service(order.mariadb, order.plane.keystone_namespace, server.spec if server else {})
+    return Address.parse(order.plane.published_database_endpoint)
+
+
+def report_missing_address(order: DatabaseOrder) -> Decision:
+    """Returns the refusal for an order for which `address` has returned None."""
+    plane = order.plane
+    if endpoint := plane.published_database_endpoint:
+        return _report_rejected(
+            reasons.DELIVERY_ERROR,
+            f"spec.infrastructure.publishedDatabaseEndpoint of ControlPlane {plane.key} is {endpoint!r}, which is not"
+            " HOST:PORT with a port from 1 to 65535 ([HOST]:PORT for IPv6).",
+        )
+    inside = service(order.mariadb, plane.keystone_namespace, {})
+    where = f"cluster {order.ref.cluster!r}" if order.ref.cluster else "the management cluster"
+    return _report_rejected(
+        reasons.NOT_PUBLISHED,
+        f"The order is on {where}, which cannot reach {inside.host}:{inside.port}. Set"
+        f" spec.infrastructure.publishedDatabaseEndpoint of ControlPlane {plane.key} to a reachable address.",
+    )
+
+
+def ca_secret(plane: ControlPlane) -> str | None:
+    """Returns the name of the Secret with the database's CA, or None if no CA is to be delivered.
+
+    The name is empty if the plane's TLS mode needs a CA and the plane names none.
+    """
+    if plane.database is None or not plane.database.tls.enabled:
+        return None
+    tls = plane.database.tls
+    if not tls.ca_bundle_secret_ref.name and not tls.mode.startswith("verify"):
+        return None
+    return tls.ca_bundle_secret_ref.name
+
+
+def wants_url(spec: MariaDBDatabaseSpec) -> bool:
+    return spec.secret is not None and URL in spec.secret.formats
+
+
+def url(order: DatabaseOrder, address: Address, user: bytes, password: bytes, *, tls: bool) -> str:
+    """Returns the URL for SQLAlchemy and oslo.db. It contains the password, so only activities call this function."""
+    query = {"charset": CHARACTER_SET}
+    if tls and order.spec.secret is not None and order.spec.secret.ca_file:
+        query["ssl_ca"] = order.spec.secret.ca_file
+    login = f"{quote(user, safe='')}:{quote(password, safe='')}"
+    return f"mysql+pymysql://{login}@{address}/{order.schema_name}?{urlencode(query, safe='/')}"
+
+
+def decide_delivery(order: DatabaseOrder, content: SecretContent, live: Child | None) -> Decision:
+    """Returns `DeliveryReady`, the status and the next write. `live` is the Secret beside the order."""
+    if CA in content.data and not content.data[CA]:
+        message = f"The database uses TLS, but {_describe_ca_secret(order.plane)} has no {CA} to deliver."
+        return _report_waiting(reasons.WAITING_FOR_CA, message)
+    if not all(content.data.get(key) for key in LOGIN_KEYS):
+        message = f"{mention(manifests.credentials(order))} is missing the username or password."
+        return _report_waiting(reasons.WAITING_FOR_CREDENTIALS, message)
+
+    desired = DesiredSecret(
+        order=order.ref,
+        marks=manifests.marks(order.ref, order.uid),
+        body=manifests.delivered_secret_manifest(order),
+        data=content.data,
+        credential_keys=KEYS,
+    )
+    undelivered = decide_secret(
+        desired, live, waiting_reason=reasons.WAITING_FOR_CREDENTIALS, log="credential delivered"
+    )
+    return undelivered or _report_delivered(order, desired, content)
+
+
+def _report_delivered(order: DatabaseOrder, desired: DesiredSecret, content: SecretContent) -> Decision:
+    address = content.address
+    keys = (*KEYS, *(key for key in (CA, URL_KEY) if key in content.data))
+    status = MariaDBDatabaseStatus(
+        host=address.host,
+        port=address.port,
+        credentials_refreshed_at=content.refreshed_at,
+        secret_name=desired.body["metadata"]["name"],
+        secret_keys=keys,
+    )
+    fields = {key: value for key, value in status.model_dump(mode="json", by_alias=True).items() if value}
+    message = (
+        f"{mention(desired.body)} contains {', '.join(keys)}. The database address for this cluster is"
+        f" {address.host}:{address.port}."
+    )
+    if warning := _describe_unenforced_tls(order):
+        message += f" {warning}"
+    verdict = Verdict(type=reasons.DELIVERY_READY, status=True, reason=reasons.DELIVERED, message=message)
+    return Decision(verdict=verdict, fields=fields)
+
+
+def _describe_unenforced_tls(order: DatabaseOrder) -> str:
+    """Returns a warning if the database uses TLS, and a client of the Secret may connect without it."""
+    database = order.plane.database
+    if database is None or not database.tls.enabled:
+        return ""
+    if ca_secret(order.plane) is None:
+        return (
+            f"The ControlPlane does not specify a CA for the database, so there is no {CA}, and a delivered {URL_KEY}"
+            " does not enforce TLS. Enable TLS in your client."
+        )
+    if order.spec.secret is not None and wants_url(order.spec) and not order.spec.secret.ca_file:
+        return f"The {URL_KEY} does not enforce TLS until spec.secret.caFile is set to the path where you mount {CA}."
+    return ""
+
+
+def _describe_ca_secret(plane: ControlPlane) -> str:
+    if name := ca_secret(plane):
+        return f"Secret {plane.keystone_namespace}/{name}"
+    return f"ControlPlane {plane.key} (whose caBundleSecretRef is not set)"
+
+
+def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> LiveCredential:
+    """Describes the delivered credential for `rotate`. Its generation is the Unix time at which it was fetched."""
+    connections = _CLOSED_CONNECTIONS
+    for condition in status.get("conditions") or ():
+        # The warning about open connections is always the last part of the message, so take everything from its start.
+        _, beginning, rest = condition.get("message", "").partition(MAY_STAY_OPEN)
+        if beginning:
+            connections = beginning + rest
+    reported = MariaDBDatabaseStatus.read(status)
+    return LiveCredential(
+        generation=_unix_time(reported.credentials_refreshed_at),
+        revoked_generation=_unix_time(reported.credentials_revoked_up_to),
+        caveat=f"{connections} {_OBJECTS_STAY}",
+        revocation_unconfirmed=connections != _CLOSED_CONNECTIONS,
+    )
+
+
+def lifetime(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Lifetime | None:
+    """Returns the lifetime of the delivered credential, which is that of its lease in OpenBao."""
+    fetched_at = parse_rfc3339(MariaDBDatabaseStatus.read(status).credentials_refreshed_at)
+    if fetched_at is None:
+        return None
+    return Lifetime(
+        expires_at=fetched_at + timedelta(seconds=DEFAULT_TTL),
+        replace_at=fetched_at + timedelta(hours=manifests.REFRESH_HOURS),
+    )
+
+
+def _unix_time(text: str) -> int:
+    time = parse_rfc3339(text)
+    return int(time.timestamp()) if time else 0
+
+
+def _report_rejected(reason: str, message: str) -> Decision:
+    return Decision(verdict=not_ready(reasons.DELIVERY_READY, reason, message, REFRESH_SECONDS))
+
+
+def _report_waiting(reason: str, message: str) -> Decision:
+    return Decision(verdict=not_ready(reasons.DELIVERY_READY, reason, message, WAIT_SECONDS))

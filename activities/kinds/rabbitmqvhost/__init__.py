@@ -1,1 +1,1 @@
-"""The functions of a RabbitMQVhost. `workflows.rabbitmqvhost` makes their decisions."""
+"""Everything about a RabbitMQVhost except its workflows."""

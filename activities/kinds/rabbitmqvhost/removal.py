@@ -1,216 +1,247 @@
-"""The stages that remove a RabbitMQVhost from its broker.
+"""Decides on the removal of users, and of the vhost.
 
-Another order can have the same vhost name, and on a target cluster the tenant writes the status. So `status.vhost`
-never suffices to change a vhost. It counts only together with a child, or with the owner tag and a claim.
+The topology operator releases a child without deleting anything if the broker is scaled to zero or lacks its Secret.
+So children are deleted only while the broker answers, and the broker's answers are the proof. A Permission outlasts its
+User, because a permission in this vhost is what identifies a user as the order's. Such a user without a child is a
+stray. It gets a User for a moment, whose deletion removes it.
+
+A retained vhost gets the owner tag first, so that only an order of the same cluster, namespace and name can reclaim it.
 """
 
 from __future__ import annotations
 
-import logging
-from collections.abc import Callable
-from dataclasses import replace
-from datetime import UTC, datetime, timedelta
-from functools import partial
+from collections.abc import Collection
 
-from activities.kinds.rabbitmqvhost import broker, children, retention
-from activities.kinds.rabbitmqvhost.broker import BrokerLookupError
-from activities.projection.projection import Projection
-from activities.step.context import StepContext
-from activities.step.functions import implements
-from workflows.api.kinds import LEASE
-from workflows.children.removal import RemovalDecision, decide_removal
-from workflows.rabbitmqvhost import kind, reasons, removal
-from workflows.rabbitmqvhost.bus import BrokerReport
-from workflows.rabbitmqvhost.topology import KINDS, PERMISSIONS, TAG, USERS, Topology
-from workflows.reconcile.naming import CLAIMS, PREFIX
-from workflows.reconcile.observed import Observed
-from workflows.reconcile.verdict import not_ready
-
-_log = logging.getLogger(__name__)
-
-_Decide = Callable[[Topology, BrokerReport | None, Observed], RemovalDecision]
-"""The answers are None if the plane or the RabbitmqCluster is gone."""
-
-_TRACELESS_WAIT = timedelta(minutes=5)
-"""How long an order without a child, a Secret or a vhost in its status waits for a broker that does not answer."""
+from activities.api.child import Child
+from activities.api.children import ChildState
+from activities.api.decision import Observed, Write, WriteOperation, mention, patch, reference_to, write
+from activities.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, SECRET
+from activities.api.naming import order_from_labels
+from activities.api.removal import RemovalDecision, decide_removal
+from activities.kinds.rabbitmqvhost.bus import BrokerCluster, BrokerReport
+from activities.kinds.rabbitmqvhost.topology import (
+    PASSWORD,
+    PERMISSION,
+    PERMISSIONS,
+    SECRETS,
+    STRAY,
+    TAG,
+    USER,
+    USERS,
+    VHOSTS,
+    Topology,
+    decide_child,
+    state_of,
+)
 
 
-@implements(kind.REMOVE_USERS)
-async def remove_users(ctx: StepContext) -> RemovalDecision:
-    return await delete_broker_users(ctx, is_teardown=True)
-
-
-async def delete_broker_users(ctx: StepContext, *, is_teardown: bool) -> RemovalDecision:
-    """Removes all users of the order, and waits until all replicas of the broker are ready."""
-
-    def decide(topology: Topology, report: BrokerReport | None, observed: Observed) -> RemovalDecision:
-        if report is None:
-            return decide_removal((PERMISSIONS, USERS), ctx.marks, ctx.inputs.plane, observed)
-        # The teardown needs the Vhost object to delete the vhost, or to tag it.
-        needs_child = is_teardown and (_drops_vhost(ctx) or bool(topology.missing_tags(report.tags or ())))
-        was_provisioned = _reports_vhost(ctx) and _has_children(ctx, observed)
-        recreating = removal.decide_lost_vhost(topology, report, observed, was_provisioned=was_provisioned)
-        if needs_child and recreating:
-            return recreating
-        return removal.decide_users(topology, (), report, observed)
-
-    return await _remove(ctx, decide, needs_all_replicas=True, retains=is_teardown and not _drops_vhost(ctx))
-
-
-@implements(kind.REMOVE_VHOST)
-async def remove_vhost(ctx: StepContext) -> RemovalDecision:
-    drop = _drops_vhost(ctx)
-    has_record = _reports_vhost(ctx) and not await _lacks_claim(ctx)
-    stays = ""
-    vanished: Topology | None = None
-    if ctx.plane_is_gone and not drop:
-        await _tag_unchecked(ctx)
-
-    def decide(topology: Topology, report: BrokerReport | None, observed: Observed) -> RemovalDecision:
-        nonlocal stays, vanished
-        was_provisioned = has_record and report is not None and topology.owner_tag in (report.tags or ())
-        decision = removal.decide_vhost(topology, report, observed, drop=drop, was_provisioned=was_provisioned)
-        may_be_own = report is not None and report.tags is not None and not report.is_foreign
-        stays = topology.vhost_name if may_be_own and not decision.remaining else ""
-        vanished = topology if report is not None and not may_be_own and not decision.remaining else None
-        return decision
-
-    decision = await _remove(ctx, decide)
-    if vanished is not None and not decision.blockers:
-        await retention.forget(ctx, vanished)
-    if drop and stays and not decision.blockers and not ctx.read_only:
-        text = (
-            "vhost %r and its messages were kept in the broker, because there is no evidence that this order used it."
-            " If it is not needed, run: rabbitmqctl delete_vhost %s"
-        )
-        _log.warning(text, stays, stays, extra=ctx.log)
-    return decision
-
-
-async def _tag_unchecked(ctx: StepContext) -> None:
-    """Tags a vhost that is retained without its ControlPlane. It waits only briefly for the topology operator."""
-    async with await children.projection_of(ctx) as projection:
-        topology = await children.read(ctx, projection)
-        await projection.drive(partial(removal.decide_tags, topology))
-
-
-def _drops_vhost(ctx: StepContext) -> bool:
-    return ctx.inputs.order.spec.get("deletionPolicy") == "Delete"
-
-
-def _reports_vhost(ctx: StepContext) -> bool:
-    return bool(ctx.inputs.order.status.get("vhost"))
-
-
-def _has_children(ctx: StepContext, observed: Observed) -> bool:
-    return any(ctx.marks.may_sweep(child.kind, child.metadata) for child in observed.children.values())
-
-
-async def _lacks_claim(ctx: StepContext) -> bool:
-    """True for an order on a target cluster that has no claim. Orders on the management cluster need none."""
-    if not ctx.inputs.ref.cluster:
+def belongs_to_another_order(topology: Topology, live: Child | None) -> bool:
+    """True if another order with the same name and hash has this Vhost. Its users would be taken for strays."""
+    if live is None or topology.children.marks.owns(live.metadata):
         return False
-    namespace = ctx.inputs.order.plane_namespace
-    leases = await ctx.management.list(LEASE, namespace, labels=ctx.marks.labels, metadata_only=True)
-    # The claim on the child prefix proves nothing, because the teardown creates it.
-    return all(lease["metadata"]["labels"].get(CLAIMS) == PREFIX for lease in leases["items"])
+    return order_from_labels(RABBITMQ_VHOST.kind, live.metadata.labels) is not None
 
 
-async def _remove(
-    ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool = False, retains: bool = False
+def decide_users(
+    topology: Topology, kept_generations: Collection[int], report: BrokerReport, observed: Observed
 ) -> RemovalDecision:
-    """Runs one stage of the removal with the broker's answers, and waits while the broker does not answer.
+    """Decides on removing all but `kept_generations`, and the order's users that have no child (strays).
 
-    The broker is asked even if the order has no child and no status, because both can be lost. If the plane or the
-    RabbitmqCluster is gone, waiting would never end, so the children are deleted without answers.
-
-    retains  record the vhost's namespace first, while the children still show that it is the order's
+    Call it only if the broker has answered.
     """
-    async with await children.projection_of(ctx) as projection:
-        topology = await children.read(ctx, projection)
-        if projection.observed.missing_crds.issuperset(KINDS):
-            if _reports_vhost(ctx):
-                _log_unchecked(ctx, topology, "The topology operator is not installed.")
-            return RemovalDecision()
-        must_record = retains and retention.has_children(ctx, projection.observed)
-        has_trace = bool(projection.observed.children) or _reports_vhost(ctx)
-        needs_owner_tag = False
-        if not projection.observed.children:
-            needs_owner_tag = await _lacks_claim(ctx)
-            await projection.get_missing(topology.vhost())
-            if removal.belongs_to_another_order(topology, projection.observed.get(topology.vhost())):
-                return RemovalDecision()
+    children = topology.children
+    users = children.generations(BROKER_USER, USER, observed)
+    strays = children.generations(BROKER_USER, STRAY, observed)
+    writes: list[Write] = []
+    left: list[str] = []
+    leaving = [user for generation, user in users.items() if generation not in kept_generations]
 
-        def unanswered(cause: str, *, is_transient: bool = True) -> RemovalDecision:
-            if has_trace or (is_transient and not _has_wait_expired(ctx)):
-                return _blocked_by_broker(cause)
-            _log_unchecked(ctx, topology, cause)
-            return RemovalDecision()
+    for generation in sorted(report.permitted_users - {*users, *strays, *kept_generations}):
+        writes += _create_for_stray(topology, generation, observed)
+        left.append(f"user {topology.user_name(generation)!r} to be removed from the broker")
+    for stray in strays.values():
+        state = state_of(stray)
+        if stray.deleting or state.ready:
+            leaving.append(stray)
+        else:
+            # Wait, because the topology operator deletes a RabbitMQ user only after it has reconciled the User object.
+            left.append(f"{mention(reference_to(stray))} to be reconciled: {state.message}")
 
-        try:
-            broker_client = await broker.find(ctx.management, ctx.inputs.order.plane_namespace, topology.cluster)
-        except BrokerLookupError as error:
-            if must_record and not error.gone:
-                await retention.record(ctx, topology)
-            if error.gone or ctx.plane_is_gone:
-                return await _remove_unchecked(ctx, projection, topology, decide)
-            return unanswered(str(error), is_transient=error.reason != reasons.NOT_SUPPORTED)
-        if must_record:
-            await retention.record(ctx, topology, broker_client.cluster.management_url)
-        if ctx.plane_is_gone:
-            return await _remove_unchecked(ctx, projection, topology, decide)
-        if broker_client.cluster.unavailable:
-            return unanswered(broker_client.cluster.unavailable)
+    # Delete a Permission and a password Secret only after both their User object and the RabbitMQ user are gone.
+    in_use = {*kept_generations, *users, *strays, *report.permitted_users}
+    for kind, stem in ((BROKER_PERMISSION, PERMISSION), (SECRET, PASSWORD)):
+        leaving += [
+            child
+            for generation, child in children.generations(kind, stem, observed).items()
+            if generation not in in_use
+        ]
+    for generation, secret in children.generations(SECRET, STRAY, observed).items():
+        if generation not in strays and generation not in report.permitted_users:
+            leaving.append(secret)
 
-        def decide_if_answered(report: BrokerReport, observed: Observed) -> RemovalDecision:
-            if report.error:
-                return unanswered(report.error)
-            if needs_owner_tag and topology.owner_tag not in (report.tags or ()):
-                if report.permitted_users:
-                    _log_unchecked(ctx, topology, "No child, claim or tag shows that they belong to this order.")
-                return RemovalDecision()
-            decision = decide(topology, report, observed)
-            # The order can have open connections only if the vhost exists, and its tag, the children or the status show
-            # that an order has used it.
-            is_tagged = TAG in (report.tags or ()) and not report.is_foreign
-            had_users = is_tagged or (has_trace and report.tags is not None)
-            if needs_all_replicas and had_users and not decision.remaining:
-                return replace(decision, remaining=removal.describe_open_connections(broker_client.cluster))
-            return decision
-
-        async def ask() -> BrokerReport:
-            report = await broker_client.fetch_report(ctx, topology, projection.observed)
-            return await retention.check(
-                ctx, topology, projection.observed, report, broker_client.cluster.management_url
-            )
-
-        return await children.converge(ctx, projection, ask, decide_if_answered)
+    # Keep Secrets while temporary Users exist. Children are selected by name, and such a User has the same name as its
+    # Secret.
+    declared = (USERS, PERMISSIONS) if strays else (USERS, PERMISSIONS, SECRETS)
+    names = {child.metadata.name for child in leaving}
+    removal = decide_removal(declared, children.marks, children.plane, observed, lambda name: name not in names)
+    return RemovalDecision(
+        writes=(*writes, *removal.writes), remaining=(*left, *removal.remaining), linger=bool(left) or removal.linger
+    )
 
 
-async def _remove_unchecked(
-    ctx: StepContext, projection: Projection, topology: Topology, decide: _Decide
+def describe_open_connections(broker: BrokerCluster) -> tuple[str, ...]:
+    """Returns what has to happen before deleted users count as disconnected. The text continues "Waiting for ...".
+
+    RabbitMQ closes a deleted user's connections once, and skips the nodes that it cannot reach. Its list of connections
+    is no proof, because it can keep the entries of such a user's closed connections forever.
+    """
+    if broker.lacks_replica:
+        return (
+            f"all replicas of {broker} to be ready, because an unreachable node keeps a deleted user's connections"
+            " open",
+        )
+    return ()
+
+
+def decide_lost_vhost(
+    topology: Topology, report: BrokerReport, observed: Observed, *, was_provisioned: bool = False
+) -> RemovalDecision | None:
+    """Creates the Vhost again if it is lost, while a user or a child still shows that the vhost is the order's.
+
+    Call it before those are removed. Afterwards, the vhost looks like one that an earlier order has retained.
+
+    was_provisioned  the order's status names the vhost, and the order has a child
+    """
+    is_own = bool(report.permitted_users) or (was_provisioned and TAG in (report.tags or ()))
+    if report.is_foreign or report.is_withheld or not is_own:
+        return None
+    if observed.get(topology.vhost()) is not None or BROKER_VHOST in observed.missing_crds:
+        return None
+    left = f"the Vhost object for vhost {topology.vhost_name!r} to be recreated"
+    return RemovalDecision(
+        writes=(write(WriteOperation.CREATE, topology.new_vhost({})),), remaining=(left,), linger=True
+    )
+
+
+def _create_for_stray(topology: Topology, generation: int, observed: Observed) -> list[Write]:
+    """Creates the Secret, and then the User, whose deletion removes a stray from the broker."""
+    for body in (topology.secret(generation, STRAY), topology.user(generation, STRAY)):
+        if observed.get(body) is None:
+            return [write(WriteOperation.CREATE, body, log="removing a stray vhost user generation")]
+    return []
+
+
+def decide_vhost(
+    topology: Topology, report: BrokerReport | None, observed: Observed, *, drop: bool, was_provisioned: bool
 ) -> RemovalDecision:
-    names = _child_names(projection.observed)
-    if names and not ctx.read_only:
-        text = "the ControlPlane or its broker no longer exists, so removal from the broker is not verified for: %s"
-        _log.warning(text, ", ".join(names), extra=ctx.log)
-    return await projection.drive(partial(decide, topology, None))
+    """Gives the child (the Vhost) the order's deletion policy and deletes it, which drops or retains the vhost.
+
+    report           what the broker has reported; None if the plane or the RabbitmqCluster is gone
+    drop             the order's policy is Delete
+    was_provisioned  this order has used the vhost. If not, a vhost of that name was retained by an earlier order
+    """
+    children = topology.children
+    live = children.find_owned(BROKER_VHOST, "vhost", observed)
+    # If the broker no longer exists, treat it as having no vhost.
+    broker = report or BrokerReport()
+    in_broker = broker.tags is not None
+    tagged = not topology.missing_tags(broker.tags or ())
+
+    if broker.is_foreign:
+        return _leave_foreign_vhost(topology, live, observed)
+
+    if live is None:
+        # The Vhost object was deleted manually, but the vhost is still in RabbitMQ. Recreate the object, because only
+        # the topology operator deletes or tags a vhost. The common tag proves that an order created it.
+        is_own = was_provisioned and TAG in (broker.tags or ()) and not broker.is_withheld
+        if is_own and (drop or not tagged):
+            return _recreate(topology, observed, drop=drop)
+        return RemovalDecision()
+
+    # Write the deletion policy before deleting the Vhost, because the topology operator reads it at deletion.
+    change = _spec_to_drop(live) if drop else _spec_to_retain(topology, live, needs_tags=in_broker and not tagged)
+    if change:
+        update = patch(reference_to(live), {"spec": change})
+        return RemovalDecision(writes=(update,), remaining=("the vhost's deletion policy to be applied",))
+
+    # Wait until the topology operator has reconciled the Vhost. Otherwise, the deletion policy would have no effect.
+    state = decide_child(topology.vhost(), children.marks, observed)
+    if in_broker and not live.deleting and not _may_delete(live, state, drop=drop, tagged=tagged):
+        return RemovalDecision(
+            remaining=(f"{mention(topology.vhost())} to be reconciled: {state.message}",), linger=True
+        )
+
+    # Explain the wait, because RabbitMQ does not delete a protected vhost and the topology operator does not report
+    # that.
+    if drop and live.deleting and broker.is_protected:
+        protected = (
+            f"vhost {topology.vhost_name!r} to be deleted: it is protected_from_deletion. Ask the RabbitMQ"
+            " administrator to remove that protection, or set spec.deletionPolicy to Retain"
+        )
+        return RemovalDecision(remaining=(protected,))
+
+    return decide_removal((VHOSTS,), children.marks, children.plane, observed)
 
 
-def _has_wait_expired(ctx: StepContext) -> bool:
-    deleted_at = ctx.inputs.order.deleted
-    return deleted_at is not None and datetime.now(UTC) >= deleted_at + _TRACELESS_WAIT
+def decide_tags(topology: Topology, observed: Observed) -> RemovalDecision:
+    """Adds the missing tags to the Vhost without the broker's answers, and lingers until they are declared."""
+    live = topology.children.find_owned(BROKER_VHOST, "vhost", observed)
+    if live is None or live.deleting:
+        return RemovalDecision()
+    if change := _spec_to_retain(topology, live, needs_tags=True):
+        return RemovalDecision(writes=(patch(reference_to(live), {"spec": change}),))
+    return RemovalDecision(linger=not state_of(live).ready)
 
 
-def _log_unchecked(ctx: StepContext, topology: Topology, cause: str) -> None:
-    if not ctx.read_only:
-        _log.warning("vhost %r and its users may be left in the broker. %s", topology.vhost_name, cause, extra=ctx.log)
+def _leave_foreign_vhost(topology: Topology, live: Child | None, observed: Observed) -> RemovalDecision:
+    """Removes the order's own Vhost object, if it has one, so that another order's vhost stays in the broker."""
+    if live is not None and _policy_of(live) != "retain":
+        update = patch(reference_to(live), {"spec": {"deletionPolicy": "retain"}})
+        return RemovalDecision(writes=(update,), remaining=("the vhost's deletion policy to be applied",))
+    return decide_removal((VHOSTS,), topology.children.marks, topology.children.plane, observed)
 
 
-def _child_names(observed: Observed) -> list[str]:
-    return sorted(key.name for key in observed.children if key.kind in KINDS)
+def _recreate(topology: Topology, observed: Observed, *, drop: bool) -> RemovalDecision:
+    """Creates the Vhost with its tags and the order's policy. A later decision deletes it again."""
+    name_is_taken = observed.get(topology.vhost()) is not None
+    if name_is_taken or BROKER_VHOST in observed.missing_crds:
+        # Leave the vhost in RabbitMQ: the Vhost cannot be recreated, because its name is taken or its CRD is missing.
+        return RemovalDecision()
+    left = f"vhost {topology.vhost_name!r} to be {'removed from' if drop else 'tagged in'} the broker"
+    vhost = topology.new_vhost({}, "delete" if drop else "retain")
+    return RemovalDecision(writes=(write(WriteOperation.CREATE, vhost),), remaining=(left,), linger=True)
 
 
-def _blocked_by_broker(cause: str) -> RemovalDecision:
-    message = f"{cause} Deletion is blocked, because the users and the vhost would otherwise remain in the broker."
-    return RemovalDecision(blockers=(not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_BROKER, message),))
+def _may_delete(live: Child, state: ChildState, *, drop: bool, tagged: bool) -> bool:
+    """True if the operator has done what has to precede the deletion of the Vhost."""
+    if drop:
+        # Wait for the topology operator's finalizer. Without it, the vhost would stay in RabbitMQ.
+        return bool(live.metadata.finalizers)
+    # Wait until the tags have reached RabbitMQ, because they determine which order can reclaim the vhost.
+    return tagged or state.ready
+
+
+def _spec_to_drop(live: Child) -> dict[str, object]:
+    """Returns the fields to change so that deleting the Vhost deletes the vhost."""
+    if live.deleting or _policy_of(live) == "delete":
+        # Leave the policy unchanged. A terminating Vhost is only ever switched to `retain`, which unblocks its
+        # deletion.
+        return {}
+    return {"deletionPolicy": "delete"}
+
+
+def _spec_to_retain(topology: Topology, live: Child, *, needs_tags: bool) -> dict[str, object]:
+    """Returns the fields to change so that the vhost stays in the broker, tagged for the next order of this name."""
+    change: dict[str, object] = {}
+    if _policy_of(live) != "retain":
+        change["deletionPolicy"] = "retain"
+    tags = live.spec.get("tags") or []
+    # A Vhost from CobaltCore has no tags, and one from an earlier release has no owner tag.
+    missing = topology.missing_tags(tags)
+    if needs_tags and missing and not live.deleting:
+        change["tags"] = [*tags, *missing]
+    return change
+
+
+def _policy_of(vhost: Child) -> object:
+    return vhost.spec.get("deletionPolicy", "delete")

@@ -11,14 +11,14 @@ from typing import Any
 import yaml
 from rich.console import Group
 
+from activities.api.naming import child_prefix, order_from_labels
+from activities.api.order import OrderRef
+from activities.api.requests import DELETION_PROTECTION
 from deploy.local import kube
 from deploy.local.api import ApiError
 from deploy.local.part import PartError, Stack
 from deploy.local.parts.operator import TARGET
 from worker.cli.listing.table import Table
-from workflows.api.protection import DELETION_PROTECTION
-from workflows.reconcile.naming import child_prefix, order_from_labels
-from workflows.reconcile.order import OrderRef
 
 SAMPLES = Path(__file__).parents[2] / "samples"
 

@@ -8,6 +8,8 @@ from contextlib import suppress
 
 from rich.console import Console
 
+from activities.api.controlplane import PAUSED
+from activities.api.lockout import Lockout
 from deploy.local import kube, stack
 from deploy.local.api import ApiError
 from deploy.local.commands import run
@@ -18,8 +20,6 @@ from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import PartError, Stack
 from deploy.local.parts import temporal
 from deploy.local.parts.product import REPOSITORY
-from workflows.api.controlplane import PAUSED
-from workflows.api.lockout import Lockout
 
 _ORDERS_TAG = "c5c3-order-"
 

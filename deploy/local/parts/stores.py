@@ -9,12 +9,12 @@ import asyncio
 import base64
 from typing import Any
 
+from activities.api.openbao import tenant_store
+from activities.delivery.database_engine import DatabaseTenant, ServerAddress
 from deploy.local import kube, topology
 from deploy.local.part import Part, PartError, Stack
 from deploy.local.parts import mariadb, openbao, planes
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError
-from workflows.api.tenant_store import tenant_store
-from workflows.delivery.database_connections import DatabaseTenant, ServerAddress
 
 Object = dict[str, Any]
 ESO = "external-secrets"

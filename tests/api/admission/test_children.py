@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
+from activities.kinds.keystoneservice.kind import KIND
+from activities.kinds.keystoneservice.manifests import Body, ServiceOrder
 from tests.api.admission.api import Api, plural_path
 from tests.support.registration import FULL, everything, registration
-from workflows.keystoneservice.kind import KIND
-from workflows.keystoneservice.manifests import Body, ServiceOrder
 
 ELSEWHERE = {
     "Secret": ("v1", "secrets"),

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from activities.api.controlplane import NOT_REPORTED
 from tests.api.admission.api import Answer, Api, Object, plural_path
 from tests.support.admission.corpus import Case, all_cases, look
-from workflows.api.controlplane import NOT_REPORTED
 
 # Admission and defaulting run in full, nothing is stored.
 DRY = {"dryRun": "All", "fieldValidation": "Ignore"}

@@ -7,8 +7,8 @@ import uuid
 
 import pytest
 
+from activities.api.requests import DELETION_PROTECTION, is_protected
 from tests.api.admission.api import plural_path
-from workflows.api.protection import DELETION_PROTECTION, is_protected
 
 MERGE = "application/merge-patch+json"
 PROTECTED = {DELETION_PROTECTION: "true"}

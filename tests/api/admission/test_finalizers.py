@@ -7,10 +7,10 @@ import uuid
 
 import pytest
 
+from activities.api.controlplane import PAUSED
+from activities.api.naming import FIELD_MANAGER
 from tests.api.admission.api import plural_path
 from tests.support.admission.definitions import policies
-from workflows.api.controlplane import PAUSED
-from workflows.reconcile.naming import FIELD_MANAGER
 from workflows.registry import REGISTRY
 
 OURS, FOREIGN = REGISTRY["KeystoneUser"].finalizer, "example.org/audit"

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.declaration import OrderKind
+from activities.api.naming import LABEL_LIMIT
+from activities.api.validation.order import validate_order
 from tests.api.admission.api import Api, plural_path
 from tests.api.admission.test_corpus import DRY
 from tests.support.admission.corpus import all_cases
 from tests.support.admission.mutations import mutations
-from workflows.api.validation.order import validate_order
-from workflows.declaration.kind import OrderKind
-from workflows.reconcile.naming import LABEL_LIMIT
 from workflows.registry import REGISTRY
 
 

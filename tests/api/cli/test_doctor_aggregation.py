@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from activities.api.kinds import KORC_GROUP
 from tests.support.world import World
+from worker.cli.doctor import permissions
 from worker.cli.doctor.check import CheckState
-from worker.cli.doctor.installation import aggregation
-from workflows.api.kinds import KORC_GROUP
 
 TO_EDIT = "rbac.authorization.k8s.io/aggregate-to-edit"
 
@@ -16,14 +16,18 @@ async def test_doctor_warns_of_a_role_only_while_it_adds_writes_of_korc_objects_
     async def remedies(label: str | None, verb: str) -> list[str]:
         rules = [{"apiGroups": [KORC_GROUP], "resources": ["projects"], "verbs": [verb]}]
         change = {"metadata": {"labels": {TO_EDIT: label}}, "rules": rules}
-        await world.admin.patch(aggregation.CLUSTER_ROLE, None, name, change)
-        return [check.remedy for check in await aggregation.checks(world.admin) if check.state is not CheckState.OK]
+        await world.admin.patch(permissions.CLUSTER_ROLE, None, name, change)
+        return [
+            check.remedy
+            for check in await permissions.check_aggregation(world.admin)
+            if check.state is not CheckState.OK
+        ]
 
-    made = await world.admin.create(aggregation.CLUSTER_ROLE, {"metadata": {"name": name}})
+    made = await world.admin.create(permissions.CLUSTER_ROLE, {"metadata": {"name": name}})
     try:
         assert await remedies("true", "list") == []
         (remedy,) = await remedies("true", "create")
         assert remedy.endswith(f"kubectl label clusterrole {name} {TO_EDIT}-")
         assert await remedies(None, "create") == []
     finally:
-        await world.admin.delete(aggregation.CLUSTER_ROLE, None, name, made["metadata"]["uid"])
+        await world.admin.delete(permissions.CLUSTER_ROLE, None, name, made["metadata"]["uid"])

@@ -7,10 +7,10 @@ from contextlib import AsyncExitStack
 from activities.clients.kube.cluster import Object
 from tests.support.command_line import run
 from tests.support.world import World
-from worker.cli.cluster import workloads
+from worker.cli.cluster import reads
 from worker.cli.doctor import versions
 
-DEPLOYMENT, STATEFUL_SET = workloads.KINDS
+DEPLOYMENT, STATEFUL_SET = reads.KINDS
 
 
 def workload(namespace: str, name: str, images: list[str], replicas: int) -> Object:

@@ -6,15 +6,15 @@ from base64 import b64encode
 
 import pytest
 
+from activities.api.controlplane import MOST_NAMESPACES
+from activities.api.kinds import CONTROL_PLANE, SECRET
 from activities.clients.kube.cluster import Cluster, Object
 from tests.support.cli_runner import cli
 from tests.support.command_line import Output
 from tests.support.world import TARGET, World
+from worker.cli.doctor import planes
 from worker.cli.doctor.check import Check, CheckState
-from worker.cli.doctor.plane import planes
 from worker.cli.plane.assignment_editor import AssignmentEditor
-from workflows.api.controlplane import MOST_NAMESPACES
-from workflows.api.kinds import CONTROL_PLANE, SECRET
 
 ON_TARGET = {"namespace": "books", "targetClusterRef": {"name": TARGET}}
 

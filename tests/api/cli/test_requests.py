@@ -10,6 +10,10 @@ from temporalio.client import Client
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
+from activities.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL as CREDENTIAL
+from activities.api.order import OrderRef
+from activities.api.payloads import AdmissionResult, LifecycleState, ObservedOrder
+from activities.api.requests import RESYNC_REQUESTED, ROTATE_NOW
 from activities.clients.kube.cluster import Object
 from deploy.local import kube
 from deploy.local.parts import temporal
@@ -19,10 +23,6 @@ from tests.support.world import World
 from worker.cli.cluster.clients import CliClients, CommandLineSettings
 from worker.cli.explain import report as explain
 from worker.cli.explain import runs
-from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL as CREDENTIAL
-from workflows.api.requests import RESYNC_REQUESTED, ROTATE_NOW
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import AdmissionResult, LifecycleState, ObservedOrder
 from workflows.registry import REGISTRY
 
 

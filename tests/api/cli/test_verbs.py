@@ -18,6 +18,8 @@ from temporalio.client import Client
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
+from activities.api.kinds import KEYSTONE_PROJECT, SECRET, Kind
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube, pki
@@ -29,8 +31,6 @@ from tests.support.waiting import until
 from tests.support.world import REGISTRATIONS, TARGET, World
 from worker.cli.cluster.clients import CliClients, CommandLineSettings
 from worker.cli.explain import report as explain
-from workflows.api.kinds import KEYSTONE_PROJECT, SECRET, Kind
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 RBAC = "rbac.authorization.k8s.io"

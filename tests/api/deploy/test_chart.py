@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
+from activities.api.naming import CLAIMS
 from deploy.local import kube
 from deploy.local.api import ApiError
 from deploy.local.part import Stack
 from tests.support.deploy.helm import ACCESS, NEEDED, PRODUCT, Helm, named, notes
 from tests.support.waiting import until
-from workflows.reconcile.naming import CLAIMS
 
 pytestmark = pytest.mark.timeout(2400)
 CRDS = [

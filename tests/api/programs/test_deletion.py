@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+from activities.api import poll_intervals
+from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT
+from activities.kinds.keystoneproject import reasons
+from activities.kinds.keystoneproject.kind import KIND
 from tests.support.audit import Audit
 from tests.support.programs import Product
 from tests.support.waiting import until
 from tests.support.world import NAMESPACE
-from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT
-from workflows.keystoneproject import reasons
-from workflows.keystoneproject.kind import KIND
-from workflows.reconcile import poll_intervals
 
 
 async def test_deletion_waits_for_the_children_while_the_admin_credential_is_not_ready(product: Product) -> None:

@@ -9,9 +9,9 @@ from temporalio import workflow
 from temporalio.client import WorkflowExecutionStatus
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
+from activities.kinds.keystoneproject import reasons
 from tests.support.programs import Product
 from tests.support.waiting import until
-from workflows.keystoneproject import reasons
 
 
 @workflow.defn(name="KeystoneProject")

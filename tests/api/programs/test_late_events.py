@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.order import CHANGED
+from activities.api.payloads import LifecycleState
+from activities.kinds.keystoneproject import reasons
 from tests.support.audit import Audit, writes
 from tests.support.programs import Product
 from tests.support.world import run
-from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.keystoneproject import reasons
-from workflows.reconcile.order import CHANGED
-from workflows.reconcile.payloads import LifecycleState
 
 HOLD = "example.org/hold"
 

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.order import OrderRef
+from activities.kinds.keystoneproject import reasons
 from tests.support.audit import Audit, writes
 from tests.support.no_admission_rules import an_order, without_rules
 from tests.support.programs import Product
 from tests.support.waiting import until
 from tests.support.world import TARGET
 from watcher.queue.signals import LONGEST_ID
-from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.keystoneproject import reasons
-from workflows.reconcile.order import OrderRef
 
 
 @pytest.mark.row("P10")

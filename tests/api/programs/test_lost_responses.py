@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.order import OrderRef
+from activities.api.payloads import StepInput
 from activities.clients.kube.cluster import Cluster
-from activities.projection import projection
+from activities.engine import projection
+from activities.kinds.keystoneproject import reasons
+from activities.kinds.keystoneproject.kind import KIND
 from deploy.local.part import Stack
 from tests.support.hooks import Call, Meddled, lost
 from tests.support.programs import Product, alone
 from tests.support.world import World, made, retried
-from workflows.keystoneproject import reasons
-from workflows.keystoneproject.kind import KIND
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import StepInput
 
 WRITES = (
     "PUT keystoneprojects", "POST projects", "POST leases", "DELETE projects", "PATCH projects",

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from activities.kinds.keystoneproject import reasons
 from tests.support.programs import Product
 from tests.support.waiting import until
-from workflows.keystoneproject import reasons
 
 
 @pytest.mark.parametrize("letter", ["x", "é", "漢", "😀", "\n"], ids=["ascii", "two bytes", "three", "four", "newline"])

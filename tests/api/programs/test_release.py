@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import KEYSTONE_PROJECT
 from activities.clients.kube.clusters import Clusters
-from activities.orders.activities import OrderActivities
+from activities.engine.activities import OrderActivities
+from activities.kinds.keystoneproject import reasons
+from activities.kinds.keystoneproject.kind import KIND
 from tests.support.audit import Audit, naming, writes
 from tests.support.hooks import Call, Meddled
 from tests.support.programs import Product
 from tests.support.runner import Runner
 from tests.support.world import REGISTRATIONS, World, run
-from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.keystoneproject import reasons
-from workflows.keystoneproject.kind import KIND
 
 pytestmark = pytest.mark.row("S18")
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
+from activities.keystone import membership
+from activities.kinds.keystoneproject import reasons
 from tests.support.audit import WRITES, Audit, naming
 from tests.support.programs import Product
 from tests.support.request_counts import EXPECTED
 from tests.support.waiting import next_second, reconciled, until
 from tests.support.world import TARGET
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
-from workflows.keystone import membership
-from workflows.keystoneproject import reasons
 
 
 async def test_order_reports_each_stage_of_korcs_progress_and_becomes_ready(product: Product) -> None:

@@ -7,15 +7,15 @@ from pathlib import Path
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.controlplane import ControlPlane
+from activities.api.order import OrderRef
+from activities.api.payloads import ObservedOrder, StepInput
 from activities.clients.kube.clusters import Clusters, connect_management
 from deploy.local import kube, pki
 from deploy.local.part import Stack
 from tests.support.metrics import DURATION, ERRORS, Change
 from tests.support.runner import Runner
 from tests.support.telemetry import Told
-from workflows.api.controlplane import ControlPlane
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import ObservedOrder, StepInput
 
 pytestmark = pytest.mark.real_server
 

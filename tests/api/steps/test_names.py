@@ -12,17 +12,17 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
+from activities.api.kinds import KEYSTONE_PROJECT, SECRET
+from activities.api.order import OrderRef
+from activities.api.payloads import LifecycleState
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import REGISTRATION_LABEL
+from activities.kinds.keystoneproject import reasons
+from activities.kinds.keystoneproject.kind import KIND
 from deploy.local import kube
 from tests.support.audit import Audit, writes
 from tests.support.no_admission_rules import an_order, without_rules
 from tests.support.world import TARGET, World, run
-from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
-from workflows.keystoneproject import reasons
-from workflows.keystoneproject.kind import KIND
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import LifecycleState
 
 pytestmark = pytest.mark.row("P10")
 

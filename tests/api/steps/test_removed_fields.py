@@ -6,12 +6,12 @@ from base64 import b64decode
 
 import pytest
 
+from activities.api.kinds import EXTERNAL_SECRET, SECRET, SECRET_STORE, VAULT_DYNAMIC_SECRET
+from activities.kinds.mariadbdatabase import manifests, reasons
 from tests.support.databases import Ordering
 from tests.support.services import ACCOUNT, CATALOG
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, SERVICE, USER, Order, Tenant, encoded
 from tests.support.world import World
-from workflows.api.kinds import EXTERNAL_SECRET, SECRET, SECRET_STORE, VAULT_DYNAMIC_SECRET
-from workflows.mariadbdatabase import manifests, reasons
 
 LOGIN_FIELDS = {"formats": ["Env", "CloudConf"], "cloudName": "mine", "caFile": "/etc/ssl/mine.pem"}
 METADATA = {"labels": {"team": "shop"}, "annotations": {"owner": "shop"}}

@@ -10,16 +10,16 @@ from pathlib import Path
 
 import pytest
 
+from activities.api.kinds import SECRET
+from activities.api.payloads import LifecycleState
 from activities.clients.kube.clusters import REGISTRATION_LABEL
-from activities.orders.cluster_names import ClusterNames
+from activities.engine.cluster_names import ClusterNames
+from activities.kinds.keystoneproject import reasons
 from deploy.local import kube
 from tests import ROOT
 from tests.support import pages
 from tests.support.tenants import encoded
 from tests.support.world import TARGET, World, run
-from workflows.api.kinds import SECRET
-from workflows.keystoneproject import reasons
-from workflows.reconcile.payloads import LifecycleState
 from workflows.registry import REGISTRY
 
 pytestmark = pytest.mark.real_server

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from activities.kinds.keystoneproject import reasons
 from tests.support.audit import WRITES, Audit, writes
 from tests.support.world import TARGET, World, retried, run
-from workflows.keystoneproject import reasons
 
 pytestmark = pytest.mark.real_server
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import CONTROL_PLANE, EVENT, KEYSTONE_USER, SECRET
+from activities.api.payloads import FINISHED
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube
@@ -15,8 +17,6 @@ from tests.support.telemetry import Told
 from tests.support.tenants import CREDENTIAL, READY, ROLE, USER, Order, Tenant, ago, encoded, labels
 from tests.support.waiting import next_second
 from tests.support.world import TARGET
-from workflows.api.kinds import CONTROL_PLANE, EVENT, KEYSTONE_USER, SECRET
-from workflows.reconcile.payloads import FINISHED
 
 every_kind = pytest.mark.parametrize("kind", [USER, ROLE, CREDENTIAL])
 CONDITIONS = {

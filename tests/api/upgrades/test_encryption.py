@@ -15,6 +15,8 @@ from google.protobuf.json_format import MessageToJson
 from temporalio.client import Client
 from temporalio.testing import WorkflowEnvironment
 
+from activities.api.order import CHANGED, OrderRef
+from activities.kinds.keystoneproject import reasons
 from deploy.local.part import Stack
 from tests.support.command_line import run
 from tests.support.programs import alone
@@ -25,8 +27,6 @@ from tests.support.world import made
 from worker.encryption import NONE
 from worker.runtime.temporal import data_converter
 from worker.settings import ConnectionSettings
-from workflows.keystoneproject import reasons
-from workflows.reconcile.order import CHANGED, OrderRef
 
 pytestmark = pytest.mark.timeout(420)
 

@@ -8,6 +8,14 @@ from pathlib import Path
 
 import pytest
 
+from activities.api.kinds import (
+    CONTROL_PLANE,
+    KEYSTONE_APPLICATION_CREDENTIAL,
+    KEYSTONE_PROJECT,
+    KEYSTONE_ROLE_ASSIGNMENT,
+    KORC_PROJECT,
+    Kind,
+)
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import connect_management
 from deploy.local import kube
@@ -19,14 +27,6 @@ from watcher.checks import check_cluster
 from watcher.leader import Leader
 from watcher.settings import WatcherSettings
 from worker.runtime.startup import CannotStart
-from workflows.api.kinds import (
-    CONTROL_PLANE,
-    KEYSTONE_APPLICATION_CREDENTIAL,
-    KEYSTONE_PROJECT,
-    KEYSTONE_ROLE_ASSIGNMENT,
-    KORC_PROJECT,
-    Kind,
-)
 from workflows.registry import REGISTRY
 
 EDGE = "edge-1"

@@ -11,6 +11,7 @@ import pytest
 import yaml
 from temporalio.testing import WorkflowEnvironment
 
+from activities.api.kinds import LEASE
 from deploy.local import kube
 from deploy.local.part import Stack
 from tests.support.watcher.place import Place, patiently, place_on
@@ -19,7 +20,6 @@ from tests.support.watcher.runs import state, until_state
 from watcher.leader import NAME
 from worker.runtime.installation import Installation
 from worker.runtime.release import version
-from workflows.api.kinds import LEASE
 
 __all__ = ["program"]  # a fixture
 

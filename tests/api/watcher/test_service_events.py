@@ -7,6 +7,23 @@ from pathlib import Path
 
 import pytest
 
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import (
+    CONTROL_PLANE,
+    EXTERNAL_SECRET,
+    KEYSTONE_SERVICE,
+    KORC_APPLICATION_CREDENTIAL,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_USER,
+    PUSH_SECRET,
+    SECRET,
+)
+from activities.api.order import OrderRef
+from activities.keystone.logins.passwords import GENERATION
+from activities.kinds.keystoneservice import delivery
+from activities.kinds.keystoneservice.kind import KIND
+from activities.kinds.keystoneservice.manifests import ServiceOrder, prefix
 from deploy.local.part import Stack
 from tests.support.kinds import KINDS
 from tests.support.registration import FULL, everything
@@ -26,24 +43,7 @@ from tests.support.watcher.place import (
     watching,
     woken,
 )
-from watcher.queue.rates import RateLimits
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import (
-    CONTROL_PLANE,
-    EXTERNAL_SECRET,
-    KEYSTONE_SERVICE,
-    KORC_APPLICATION_CREDENTIAL,
-    KORC_PROJECT,
-    KORC_ROLE,
-    KORC_USER,
-    PUSH_SECRET,
-    SECRET,
-)
-from workflows.keystoneservice.delivering import delivery
-from workflows.keystoneservice.kind import KIND
-from workflows.keystoneservice.manifests import ServiceOrder, prefix
-from workflows.logins.passwords import GENERATION
-from workflows.reconcile.order import OrderRef
+from watcher.queue.workqueue import RateLimits
 
 pytestmark = pytest.mark.row("S21")
 RATES = RateLimits(

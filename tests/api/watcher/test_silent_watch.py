@@ -12,7 +12,7 @@ from tests.support.waiting import until
 from tests.support.watcher.forwarder import forwarding
 from tests.support.watcher.place import Mine, api_port, operator, place_on, watching
 from watcher.health import Health
-from watcher.informer.stream import StreamTimings
+from watcher.informer import StreamTimings
 
 PACE = StreamTimings(idle_timeout=3, first_pause=0.1, longest_pause=0.5)
 FRESH = 15.0

@@ -14,14 +14,14 @@ from temporalio.exceptions import ApplicationError
 from temporalio.testing import WorkflowEnvironment
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
+from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.order import OrderRef
 from deploy.local.part import Stack
 from tests.support.waiting import until
 from tests.support.watcher.forwarder import forwarding
 from tests.support.watcher.place import Mine, Place, operator, place_on, quiet, watching
 from tests.support.watcher.runs import state, until_state
 from watcher.queue.signals import TemporalSignaller
-from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.reconcile.order import OrderRef
 
 
 @workflow.defn(name="KeystoneProject")

@@ -12,14 +12,14 @@ import hvac
 import pytest
 import pytest_asyncio
 
+from activities.api.openbao import OpenBaoAddress
 from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.sessions import OpenBao, Session
+from activities.kinds.mariadbdatabase.sql import is_same_role, role
 from deploy.local import kube
 from deploy.local.parts import openbao, operator
 from tests.support.stack.databases import CLIENT, LOGIN, LOGOUT, Estate, Witness, estate
 from tests.support.stack.stage import Stage, unique
-from workflows.api.openbao import OpenBaoAddress
-from workflows.mariadbdatabase.users import is_same_role, role
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 

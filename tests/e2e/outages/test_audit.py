@@ -8,6 +8,7 @@ import re
 
 import pytest
 
+from activities.keystone import findings
 from deploy.local import kube
 from deploy.local.parts import mariadb
 from deploy.local.parts.operator import SYSTEM
@@ -16,7 +17,6 @@ from tests.support.stack.admins import for_keystone
 from tests.support.stack.services import catalog
 from tests.support.stack.shell import Shell, for_openbao
 from tests.support.stack.stage import condition, unique, until
-from workflows.keystone import findings
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -55,7 +55,7 @@ async def rows_about(keystone, word):
 
 async def reported(order):
     """Waits for the order's finding, and returns its condition."""
-    status = await until(order.status, findings.has_finding)
+    status = await until(order.status, findings.reports_finding)
     return next(each for each in status["conditions"] if each["reason"] in findings.REASONS)
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from activities.api.openbao import TENANT_STORE
 from deploy.local import kube
 from deploy.local.parts import rabbitmq, stores
 from deploy.local.provide import rabbitmq as installed
@@ -19,7 +20,6 @@ from tests.support.pages import Block, blocks
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import Stage, condition, until
 from tests.support.stack.vhosts import Bus, bus_of, closed, connect, is_open, needs_broker, opens
-from workflows.api.tenant_store import TENANT_STORE
 
 pytestmark = [pytest.mark.timeout(900), needs_broker]
 

@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from activities.api.controlplane import PAUSED
 from deploy.local import kube
 from tests.support.stack.breakpoints import worker_with_breakpoints
 from tests.support.stack.bystander import accepted
@@ -16,7 +17,6 @@ from tests.support.stack.services import Service, account, catalog
 from tests.support.stack.stage import CP, PLANES, condition, unique, until
 from tests.support.stack.tenants import Tenant
 from tests.support.stack.vhosts import bus_of, needs_broker
-from workflows.api.controlplane import PAUSED
 
 pytestmark = [pytest.mark.timeout(900), needs_broker]
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 import pytest
 import yaml
 
+from activities.api.requests import DELETION_PROTECTION
 from deploy.local import kube
 from deploy.local.provide import helm4
 from tests import ROOT
@@ -22,7 +23,6 @@ from tests.support.stack.people import editor
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP, TARGET, Placed, unique, until
 from tests.support.stack.tenants import Ordered
-from workflows.api.protection import DELETION_PROTECTION
 
 pytestmark = pytest.mark.timeout(900)
 

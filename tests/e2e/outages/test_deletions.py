@@ -10,6 +10,8 @@ from functools import partial
 import pytest
 import yaml
 
+from activities.api.openbao import tenant_store
+from activities.api.requests import DELETION_PROTECTION
 from deploy.local import kube
 from deploy.local.parts import mariadb, openbao
 from tests import ROOT
@@ -24,8 +26,6 @@ from tests.support.stack.services import Service, account, catalog
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP, condition, unique, until
 from tests.support.stack.tenants import Ordered, Tenant
-from workflows.api.protection import DELETION_PROTECTION
-from workflows.api.tenant_store import tenant_store
 
 pytestmark = pytest.mark.timeout(1500)
 

@@ -7,9 +7,9 @@ from functools import partial
 
 import pytest
 
+from activities.api.times import rfc3339
 from tests.support.stack.stage import until
 from tests.support.stack.tenants import CHILD_RESOURCES
-from workflows.reconcile.times import rfc3339
 
 pytestmark = pytest.mark.timeout(900)
 

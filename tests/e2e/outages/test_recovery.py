@@ -9,13 +9,13 @@ from functools import partial
 
 import pytest
 
+from activities.api.openbao import TENANT_STORE
 from deploy.local import kube
 from tests.support.fakes.external_secrets import STORE_FINALIZER
 from tests.support.stack.entries import Entry, endpoints
 from tests.support.stack.services import PUSHES, Service, full_service
 from tests.support.stack.stage import Object, Placed, Plane, Stage, until
 from tests.support.stack.tenants import Tenants
-from workflows.api.tenant_store import TENANT_STORE
 
 pytestmark = [pytest.mark.prove, pytest.mark.timeout(2400)]
 

@@ -8,6 +8,7 @@ from functools import partial
 
 import pytest
 
+from activities.api.client import Rotated
 from tests.support.stack.services import (
     GENERATION,
     Service,
@@ -16,7 +17,6 @@ from tests.support.stack.services import (
 )
 from tests.support.stack.stage import Stage, until
 from tests.support.stack.tenants import Tenants
-from workflows.run.results import Rotated
 
 pytestmark = pytest.mark.timeout(600)
 Register = Callable[..., Service]

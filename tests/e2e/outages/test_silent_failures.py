@@ -24,7 +24,7 @@ from tests.support.stack.databases import sealed
 from tests.support.stack.logs import Log
 from tests.support.stack.plane_sites import site_with
 from tests.support.stack.stage import PLANES, condition, until
-from worker.cli.doctor.plane import served_planes
+from worker.cli.doctor import planes as served_planes
 
 pytestmark = pytest.mark.timeout(1200)
 
@@ -90,7 +90,9 @@ async def test_suspended_korc_is_reported_and_orders_stay_ready(site, prometheus
     management = await connect_management(kube.kubeconfig(site.stage.stack, "management"))
 
     async def failures_after_the_deadline():
-        checks = await served_planes.checks(management, None, datetime.now(UTC) + served_planes.PROBE_DEADLINE)
+        checks = await served_planes.check_served_planes(
+            management, None, datetime.now(UTC) + served_planes.PROBE_DEADLINE
+        )
         return [check.text for check in checks if site.key in check.text]
 
     try:

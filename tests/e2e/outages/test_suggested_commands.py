@@ -14,6 +14,8 @@ from types import SimpleNamespace
 import pytest
 from temporalio.common import SearchAttributePair, TypedSearchAttributes
 
+from activities.api import probed_login, search
+from activities.keystone import findings
 from deploy.local import kube
 from tests.support.fakes.external_secrets import STORE_FINALIZER
 from tests.support.stack.admins import administrator, saved
@@ -24,9 +26,6 @@ from tests.support.stack.stage import CP, LEASES, PLANES, Plane, condition, uniq
 from tests.support.stack.tenants import Tenant
 from tests.support.stack.vhosts import needs_broker
 from worker.runtime import failing_runs
-from workflows.api import probed_login
-from workflows.keystone import findings
-from workflows.run import search
 
 pytestmark = pytest.mark.timeout(900)
 OWN = Plane("advised", "my-cloud")
@@ -93,7 +92,7 @@ async def audit(shell, plane, *orders):
 
 async def message_after_resync(order):
     await order.handle.signal("resync")
-    status = await until(order.status, findings.has_finding)
+    status = await until(order.status, findings.reports_finding)
     return next(each["message"] for each in status["conditions"] if each["reason"] in findings.REASONS)
 
 

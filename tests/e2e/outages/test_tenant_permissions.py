@@ -9,6 +9,7 @@ import shutil
 
 import pytest
 
+from activities.api.openbao import tenant_store
 from deploy.local import kube
 from deploy.local.demo import orders
 from deploy.local.provide import programs
@@ -19,7 +20,6 @@ from tests.support.stack.samples import placed
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import until
 from tests.support.stack.vhosts import needs_broker
-from workflows.api.tenant_store import tenant_store
 
 pytestmark = [pytest.mark.timeout(900), needs_broker]
 

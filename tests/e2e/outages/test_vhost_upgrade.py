@@ -6,11 +6,11 @@ import asyncio
 
 import pytest
 
+from activities.api.order import OrderRef
 from tests.support.stack.stage import until
 from tests.support.stack.vhosts import bus_of, needs_broker
 from tests.support.upgrades.installing import CHECKOUT, RELEASE_0_7, install, installed
 from tests.support.vhosts import tags_of
-from workflows.reconcile.order import OrderRef
 
 pytestmark = [pytest.mark.timeout(1200), needs_broker]
 

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
+from activities.api.openbao import tenant_store
 from deploy.local import kube
 from deploy.local.parts import openbao
 from tests.support.stack.external import Failing, each_failure, nowhere
 from tests.support.stack.services import Service, account, catalog, full_service
 from tests.support.stack.stage import Object, Plane, Stage, condition, unique, until
 from tests.support.stack.tenants import CHILD_RESOURCES
-from workflows.api.tenant_store import tenant_store
 
 pytestmark = pytest.mark.timeout(900)
 Register = Callable[..., Service]

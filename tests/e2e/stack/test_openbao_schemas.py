@@ -16,9 +16,23 @@ import pymysql
 import pytest
 import pytest_asyncio
 
+from activities.api.openbao import OpenBaoAddress
 from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.connection import OpenBaoConnection, build_tls_context
 from activities.clients.openbao.sessions import Session
+from activities.delivery.database_engine import DatabaseTenant, Encryption
+from activities.kinds.mariadbdatabase.sql import (
+    CHARACTER_SET,
+    COLLATION,
+    DatabaseUsers,
+    check_revoked_script,
+    cleanup_script,
+    create_script,
+    disconnect_script,
+    drop_recreated_script,
+    drop_script,
+    role,
+)
 from deploy.local import stack as stacks
 from deploy.local.authority import issue
 from deploy.local.part import Part, Stack
@@ -29,17 +43,6 @@ from tests import ROOT
 from tests.support.deploy.tokens import JWT
 from tests.support.pages import blocks
 from tests.support.stack.sql_program import OBJECTS, TABLES, is_open
-from workflows.api.openbao import OpenBaoAddress
-from workflows.delivery.database_connections import DatabaseTenant, Encryption
-from workflows.mariadbdatabase.schema import (
-    CHARACTER_SET,
-    COLLATION,
-    cleanup_script,
-    create_script,
-    drop_recreated_script,
-    drop_script,
-)
-from workflows.mariadbdatabase.users import DatabaseUsers, check_revoked_script, disconnect_script, role
 
 NAME = "order.openstack.reports-12345678-database-claim"
 

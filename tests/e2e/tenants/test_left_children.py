@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.openbao import tenant_store
 from deploy.local import kube
 from deploy.local.parts import openbao
 from tests.support.stack.stage import Plane, unique, until
 from tests.support.stack.tenants import Tenant
-from workflows.api.tenant_store import tenant_store
 
 pytestmark = pytest.mark.timeout(900)
 LEFT = "by an earlier order with the same name"

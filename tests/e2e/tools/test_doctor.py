@@ -15,7 +15,7 @@ from deploy.local import kube
 from deploy.local.parts import temporal
 from tests.support.command_line import closed_port, failed, found, run
 from tests.support.stack.stage import Stage, unique, until
-from worker.cli.doctor.installation import permissions
+from worker.cli.doctor import permissions
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(600)]
 

@@ -14,6 +14,8 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from activities.api.kinds import PUSH_SECRET, SECRET, Kind
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, connect_management
@@ -25,12 +27,10 @@ from tests.support.waiting import until
 from tests.support.watcher.running import running
 from tests.support.world import CRD
 from watcher.engine import Engine
-from watcher.queue.rates import RateLimits
 from watcher.queue.signals import TemporalSignaller
+from watcher.queue.workqueue import RateLimits
 from worker import assembly
 from worker.settings import WorkerSettings
-from workflows.api.kinds import PUSH_SECRET, SECRET, Kind
-from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.alone
 

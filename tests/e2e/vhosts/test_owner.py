@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.order import OrderRef
 from tests.support.stack.stage import PLANES, until
 from tests.support.stack.tenants import CHILD_RESOURCES
 from tests.support.stack.vhosts import bus_of, connect, is_open, needs_broker
 from tests.support.vhosts import tags_of
-from workflows.reconcile.order import OrderRef
 
 pytestmark = [pytest.mark.timeout(900), needs_broker]
 

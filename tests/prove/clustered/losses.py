@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 
 import psutil
 
+from activities.api.times import rfc3339
 from deploy.local import kube, processes
 from deploy.local.clustered import keystone, openbao, product, rabbitmq, temporal
 from deploy.local.clustered.postgresql import run_client
@@ -20,7 +21,6 @@ from deploy.local.parts.operator import SYSTEM
 from deploy.local.parts.rabbitmq import CLUSTERS
 from deploy.local.topology import GALERA
 from tests.support.stack.stage import CP, LEASES, until
-from workflows.reconcile.times import rfc3339
 
 NOTICED_AFTER = 5
 """The seconds until an operator reacts to a lost node, or Kubernetes has started a crashed server again."""

@@ -9,6 +9,7 @@ import pytest
 from temporalio.api.taskqueue.v1 import TaskQueue
 from temporalio.api.workflowservice.v1 import PollWorkflowTaskQueueRequest
 
+from activities.kinds.rabbitmqvhost.users import UNUSED_SINCE
 from deploy.local.clustered import keystone
 from deploy.local.keystone_api import KeystoneError
 from deploy.local.parts.keystone import auth_url
@@ -20,7 +21,6 @@ from tests.support.stack.stage import Plane, unique, until
 from tests.support.stack.vhosts import bus_of, connect, is_open
 from tests.support.waiting import next_second
 from watcher.queue.signals import TemporalSignaller
-from workflows.rabbitmqvhost.users import UNUSED_SINCE
 
 pytestmark = pytest.mark.timeout(1800)
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from activities.kinds.keystoneservice import manifests
 from tests.support.decisions.objects import live
 from tests.support.registration import account, registration
-from workflows.keystoneservice import manifests
 
 OWNER = registration()
 ACCOUNT = account("member", create=True)

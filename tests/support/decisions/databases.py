@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from workflows.api.controlplane import ControlPlane
-from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
-from workflows.mariadbdatabase.manifests import DatabaseOrder
-from workflows.reconcile.order import OrderRef
+from activities.api.controlplane import ControlPlane
+from activities.api.order import OrderRef
+from activities.kinds.mariadbdatabase.manifests import DatabaseOrder
+from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseSpec
 
 Object = dict[str, Any]
 

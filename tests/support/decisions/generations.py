@@ -5,19 +5,18 @@ from __future__ import annotations
 from dataclasses import replace
 from itertools import count
 
+from activities.api.child import Child
+from activities.api.decision import Body, Decision, ObjectKey, Observed, Write, WriteOperation, fingerprint
+from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
+from activities.api.rotation import CredentialStatus, Schedule
+from activities.keystone import korc
+from activities.keystone.logins.credentials import decide_credentials
+from activities.keystone.logins.login import Login
+from activities.kinds.keystoneapplicationcredential import decide
 from tests.support.decisions.service_orders import Live
 from tests.support.decisions.tenants import HOUR, children, inputs, membership
 from tests.support.tenants import CREDENTIAL
 from tests.support.things import ABSENT, NOW, condition, conflict, stopped
-from workflows.api.child import Child
-from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
-from workflows.api.rotation import CredentialStatus, Schedule
-from workflows.keystone import korc
-from workflows.keystoneapplicationcredential import decide
-from workflows.logins.credentials import decide_credentials
-from workflows.logins.login import Login
-from workflows.reconcile.decision import Decision, Write, WriteOperation
-from workflows.reconcile.observed import Body, ObjectKey, Observed, fingerprint
 
 KIND, LOGIN = KORC_APPLICATION_CREDENTIAL, {"clouds.yaml": "login"}
 

@@ -5,16 +5,15 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import Any
 
+from activities.api.child import Child
+from activities.api.controlplane import ControlPlane
+from activities.api.decision import Body, ObjectKey, Observed, WriteOperation, reference_to
+from activities.api.kinds import SECRET, Kind
+from activities.api.meta import Condition
+from activities.api.payloads import ObservedOrder, StepInput
+from activities.keystone import child as manifests
+from activities.keystone.korc import VANISHED
 from tests.support.things import NOW, condition, korc, order, plane, project_manifests, stopped
-from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import SECRET, Kind
-from workflows.api.meta import Condition
-from workflows.keystone import manifests
-from workflows.keystone.korc import VANISHED
-from workflows.reconcile.decision import WriteOperation
-from workflows.reconcile.observed import Body, ObjectKey, Observed, reference_to
-from workflows.reconcile.payloads import ObservedOrder, StepInput
 
 ORDER = order()
 PLANE = plane()

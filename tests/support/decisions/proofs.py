@@ -6,10 +6,10 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
 
+from activities.api.decision import ObjectKey, Observed
+from activities.api.removal import RemovalDecision
+from activities.keystone.lookup import PROOF_BEFORE
 from tests.support.things import NOW, condition, korc
-from workflows.children.removal import RemovalDecision
-from workflows.keystone.lookup import PROOF_BEFORE
-from workflows.reconcile.observed import ObjectKey, Observed
 
 
 def once_proved(decide: Callable[[Observed], RemovalDecision], seen: Observed) -> RemovalDecision:

@@ -4,17 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
+from activities.api.child import Child
+from activities.api.children import ChildState, Phase
+from activities.api.controlplane import ControlPlane
+from activities.api.decision import Body, Decision, ObjectKey, Observed, Write, WriteOperation
+from activities.api.kinds import EXTERNAL_SECRET, KORC_REGION, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE, Kind
+from activities.api.removal import RemovalDecision
+from activities.kinds.keystoneservice.delivery import consumer_name
+from activities.kinds.keystoneservice.manifests import ServiceOrder
 from tests.support.registration import registration
 from tests.support.things import NOW, SUCCESS, condition, korc
-from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import EXTERNAL_SECRET, KORC_REGION, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE, Kind
-from workflows.children.removal import RemovalDecision
-from workflows.children.state import ChildState, Phase
-from workflows.keystoneservice.delivering.delivery import consumer_name
-from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.reconcile.decision import Decision, Write, WriteOperation
-from workflows.reconcile.observed import Body, ObjectKey, Observed
 
 DONE = (condition("Available", "True", "Success", "OpenStack resource is available", since=NOW), SUCCESS)
 """K-ORC has just read the resource in Keystone."""

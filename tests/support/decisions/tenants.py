@@ -5,14 +5,14 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Any
 
+from activities.api.children import ChildManifests
+from activities.api.order import OrderRef
+from activities.api.payloads import ObservedOrder, StepInput
+from activities.keystone.membership import Membership
+from activities.kinds.keystoneproject.spec import KeystoneProjectStatus
+from activities.kinds.keystoneuser.spec import KeystoneUserStatus
 from tests.support.tenants import PROJECT, USER
 from tests.support.things import plane
-from workflows.api.orders.keystoneproject import KeystoneProjectStatus
-from workflows.api.orders.keystoneuser import KeystoneUserStatus
-from workflows.children.manifests import ChildManifests
-from workflows.keystone.membership import Membership
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import ObservedOrder, StepInput
 from workflows.registry import REGISTRY
 
 HOUR = timedelta(hours=1)

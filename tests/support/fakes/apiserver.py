@@ -20,11 +20,11 @@ from typing import Any, cast
 
 from typing_extensions import override
 
+from activities.api.kinds import KORC_REGION, Kind
 from activities.clients.errors import ClusterError, Conflict, NotServed
 from activities.clients.kube.cluster import Cluster, Object, selector
 from activities.clients.kube.transport import Transport
 from tests.support import read_only
-from workflows.api.kinds import KORC_REGION, Kind
 
 Place = tuple[str, str, str]
 """A kind's plural, a namespace and a name."""

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from activities.api.kinds import CERTIFICATE, SECRET
 from activities.clients.kube.cluster import Cluster
-from workflows.api.kinds import CERTIFICATE, SECRET
 
 
 async def issue(cluster: Cluster, namespace: str, name: str, keys: tuple[str, ...]) -> None:

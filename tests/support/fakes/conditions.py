@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
+from activities.api.kinds import Kind
 from activities.clients.kube.cluster import Cluster, Object
-from workflows.api.kinds import Kind
 
 
 def now() -> str:

@@ -7,9 +7,9 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
+from activities.api.kinds import DATABASE
 from activities.clients.kube.cluster import Cluster, Object
 from tests.support.fakes.conditions import set_ready
-from workflows.api.kinds import DATABASE
 
 _FINALIZER = "database.k8s.mariadb.com/finalizer"
 _CHECKED_AGAIN = 10 * 3600

@@ -14,12 +14,12 @@ from typing import Any, cast
 
 from typing_extensions import override
 
+from activities.api.openbao import OpenBaoAddress
 from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.connection import Body, OpenBaoConnection
 from activities.clients.openbao.sessions import OpenBao, Session, query_role_name
 from tests.support import clock, read_only
 from tests.support.fakes.mariadb import Away, FakeMariaDB, SqlError, order_of
-from workflows.api.openbao import OpenBaoAddress
 
 
 class _Inline(Executor):

@@ -6,9 +6,9 @@ from base64 import b64decode
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
+from activities.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind
 from activities.clients import rabbitmq
 from activities.clients.kube.cluster import Cluster, Object
-from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind
 
 ADMIN = {"username": "default-user", "password": "the default user's password"}
 

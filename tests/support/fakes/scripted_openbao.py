@@ -20,8 +20,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
+from activities.api.openbao import OpenBaoAddress
 from deploy.local.authority import Pair, authority, issue
-from workflows.api.openbao import OpenBaoAddress
 
 TOKEN = "s.the-client-token"
 LOGIN = "/v1/auth/kubernetes/management/login"

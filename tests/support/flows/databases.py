@@ -9,13 +9,13 @@ from typing import Any
 
 from typing_extensions import override
 
-from activities.step.runner import CheckResult, StepRunner
+from activities.api.kinds import MARIADB_DATABASE
+from activities.api.payloads import RemovalOutcome, StepInput
+from activities.api.verdict import Outcome, Verdict
+from activities.engine.runner import CheckResult, StepRunner
+from activities.kinds.mariadbdatabase import reasons
+from activities.kinds.mariadbdatabase.kind import KIND, skipped_delivery
 from tests.support.flows.world import Dictated, FakeWorld, found, raised
-from workflows.api.kinds import MARIADB_DATABASE
-from workflows.mariadbdatabase import reasons
-from workflows.mariadbdatabase.kind import KIND, skipped_delivery
-from workflows.reconcile.payloads import RemovalOutcome, StepInput
-from workflows.reconcile.verdict import Outcome, Verdict
 
 Finding = Verdict | Exception
 

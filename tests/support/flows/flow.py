@@ -15,13 +15,13 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
+from activities.api import payloads, retries
+from activities.api.client import Described
+from activities.api.order import CHANGED, RESYNC
+from activities.api.payloads import PollInput
 from tests.support.flows.world import FakeWorld, Hook
 from tests.support.waiting import until
-from workflows.reconcile import payloads, retries
-from workflows.reconcile.order import CHANGED, RESYNC
-from workflows.reconcile.payloads import PollInput
-from workflows.run.results import Described
-from workflows.run.state import RunState
+from workflows.schedule import RunState
 
 _CLOCK = (
     EventType.EVENT_TYPE_WORKFLOW_EXECUTION_TIME_SKIPPING_TRANSITIONED,

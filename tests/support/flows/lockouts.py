@@ -8,12 +8,12 @@ from datetime import UTC, datetime
 from temporalio import activity
 from temporalio.client import Client, WorkflowHistory
 
+from activities.api.lockout import Lockout
+from activities.lockout import contract
 from tests.support.sandbox import sandbox
 from watcher.queue.signals import TemporalSignaller
 from worker import assembly
 from worker.settings import WorkerSettings
-from workflows.api.lockout import Lockout
-from workflows.lockout import contract
 from workflows.lockout.workflow import LockoutRun
 
 _QUEUE = "lockouts"

@@ -17,6 +17,7 @@ from temporalio.client import Client
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.testing import TimeSkippingConfig, WorkflowEnvironment
 
+from activities.api.search import ALL
 from deploy.local.parts.temporal import ONE_PARTITION
 from tests.support.flows.flow import Flow
 from tests.support.flows.gate import Gate
@@ -28,7 +29,6 @@ from worker.runtime.telemetry.tracing import Tracing
 from worker.settings import WorkerSettings
 from workflows.lockout.workflow import LockoutRun
 from workflows.registry import with_planes
-from workflows.run.search import ALL
 
 WORKFLOWS = (*with_planes(()).workflows, LockoutRun)
 _DYNAMIC = (

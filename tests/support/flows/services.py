@@ -10,15 +10,15 @@ from typing import Any
 from temporalio.exceptions import ApplicationError
 from typing_extensions import override
 
-from activities.step.errors import as_application_errors
-from activities.step.runner import CheckResult, StepRunner
+from activities.api.kinds import KEYSTONE_SERVICE
+from activities.api.payloads import RemovalOutcome, RotationRequest, StepInput
+from activities.api.verdict import Outcome, Verdict
+from activities.engine.errors import as_application_errors
+from activities.engine.runner import CheckResult, StepRunner
+from activities.kinds.keystoneservice import reasons
+from activities.kinds.keystoneservice.blocks import undeclared_block_verdict
+from activities.kinds.keystoneservice.kind import KIND
 from tests.support.flows.world import Dictated, FakeWorld, found
-from workflows.api.kinds import KEYSTONE_SERVICE
-from workflows.keystoneservice import reasons
-from workflows.keystoneservice.declared_blocks import undeclared_block_verdict
-from workflows.keystoneservice.kind import KIND
-from workflows.reconcile.payloads import RemovalOutcome, RotationRequest, StepInput
-from workflows.reconcile.verdict import Outcome, Verdict
 
 CATALOG = {"serviceType": "image", "serviceName": "images"}
 ACCOUNT = {"project": {"name": "service"}}

@@ -24,7 +24,7 @@ from deploy.local.parts import keystone, kubelet
 from tests import ROOT
 from tests.support.stack.images import Image
 from tests.support.stack.shell import Shell
-from worker.cli.manifests.service_types import settings_for
+from worker.cli.manifests.service import settings_for
 
 needs_linux = pytest.mark.skipif(
     sys.platform != "linux", reason="only Linux has user namespaces and several loopback addresses"

@@ -21,6 +21,8 @@ from typing import Any
 import hvac
 import pymysql
 
+from activities.api.openbao import tenant_store
+from activities.delivery.database_engine import DatabaseTenant
 from deploy.local import kube
 from deploy.local.parts import mariadb, openbao, planes
 from deploy.local.topology import Topology, service_port
@@ -37,8 +39,6 @@ from tests.support.stack.stage import (
     registered_name,
     until,
 )
-from workflows.api.tenant_store import tenant_store
-from workflows.delivery.database_connections import DatabaseTenant
 
 ORDERS = "mariadbdatabases.c5c3.io"
 DATABASES = "databases.k8s.mariadb.com"

@@ -18,8 +18,10 @@ from typing import Any
 
 import yaml
 
+from activities.api.kinds import SECRET
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
+from activities.keystone import korc
 from deploy.local import kube
 from deploy.local.keystone_api import KeystoneError
 from deploy.local.parts import keystone, planes
@@ -30,8 +32,6 @@ from tests.support.stack.gateway import gateway_before_keystone
 from tests.support.stack.stage import SLACK, Stage, condition, unique
 from tests.support.stack.watching import connected, recording
 from tests.support.waiting import next_second, until
-from workflows.api.kinds import SECRET
-from workflows.keystone import korc
 
 _KINDS = {kind.kind: kind for kind in INSTALLED if kind.kind != "RoleAssignment"}
 """K-ORC 2.6.0 has no RoleAssignment."""

@@ -22,6 +22,7 @@ from typing import Any, Self, TypeVar
 from temporalio.client import Client, WorkflowExecution, WorkflowHandle
 from temporalio.service import RPCError, RPCStatusCode
 
+from activities.api.requests import DELETION_PROTECTION
 from deploy.local import kube
 from deploy.local import stack as stacks
 from deploy.local.api import Api, ApiError
@@ -29,7 +30,6 @@ from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
 from deploy.local.parts import keystone, planes, temporal
 from tests.support import waiting
-from workflows.api.protection import DELETION_PROTECTION
 
 Object = dict[str, Any]
 Seen = TypeVar("Seen")

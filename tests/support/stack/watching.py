@@ -6,12 +6,12 @@ import asyncio
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 
+from activities.api.kinds import Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import connect_management
 from deploy.local import kube
 from deploy.local.part import Stack
-from workflows.api.kinds import Kind
 
 
 @asynccontextmanager

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from base64 import b64decode
 
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
+from activities.keystone.logins.passwords import GENERATION
+from activities.kinds.keystoneservice import delivery
 from tests.support.services import Registered
-from workflows.keystoneservice.delivering import delivery
-from workflows.logins.passwords import GENERATION
-from workflows.reconcile.order import OrderRef
 
 
 async def nudge(registered: Registered, ref: OrderRef, value: str = "") -> Object:

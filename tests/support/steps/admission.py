@@ -8,13 +8,13 @@ from unittest.mock import AsyncMock
 
 from typing_extensions import override
 
+from activities.api.decision import Body
+from activities.api.lockout import Lockout
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters, Registration, Target, UnregisteredCluster
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.hooks import Validated
 from tests.support.things import NOW, order
-from workflows.api.lockout import Lockout
-from workflows.reconcile.observed import Body
 
 NEW, OLD = order(cluster="new"), order(cluster="old")
 

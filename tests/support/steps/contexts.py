@@ -10,13 +10,13 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from activities.api.decision import Body, ObjectKey
+from activities.api.kinds import KEYSTONE_PROJECT, Kind
 from activities.clients.kube.clusters import Clusters
-from activities.projection.errors import StepObsolete
-from activities.step.context import StepContext
+from activities.engine.context import StepContext
+from activities.engine.errors import StepObsolete
 from tests.support.decisions.objects import ORDER, inputs
 from tests.support.fakes.apiserver import FakeApiServer
-from workflows.api.kinds import KEYSTONE_PROJECT, Kind
-from workflows.reconcile.observed import Body, ObjectKey
 from workflows.registry import REGISTRY
 
 

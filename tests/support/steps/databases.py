@@ -6,15 +6,15 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
 
-from activities.kinds.mariadbdatabase.context import DatabaseContext
-from activities.kinds.mariadbdatabase.removal.schema import DeletedSchema
-from activities.kinds.mariadbdatabase.servers import ReplicatedServers
+from activities.api.kinds import MARIADB_DATABASE, SECRET
+from activities.api.openbao import CLIENT, CLIENT_KEYS
+from activities.kinds.mariadbdatabase.removal import SchemaDisposition
+from activities.kinds.mariadbdatabase.sql import SchemaKey, SchemaName
+from activities.kinds.mariadbdatabase.steps.context import DatabaseContext
+from activities.kinds.mariadbdatabase.steps.revocation import ReplicatedServers
+from activities.kinds.mariadbdatabase.steps.schema import DeletedSchema
 from tests.support.decisions.databases import plane
 from tests.support.steps.contexts import context
-from workflows.api.kinds import MARIADB_DATABASE, SECRET
-from workflows.api.openbao import CLIENT, CLIENT_KEYS
-from workflows.mariadbdatabase.identifiers import SchemaKey, SchemaName
-from workflows.mariadbdatabase.removal import SchemaDisposition
 
 
 def session_with(run: AsyncMock) -> SimpleNamespace:

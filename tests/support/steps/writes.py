@@ -4,17 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
-from activities.kinds.keystoneservice.context import ServiceContext
-from activities.step.context import StepContext
+from activities.api.decision import Body, Write
+from activities.api.kinds import KEYSTONE_SERVICE, KORC_PROJECT, PUSH_SECRET
+from activities.api.removal import RemovalDecision
+from activities.engine.context import StepContext
+from activities.keystone import child
+from activities.kinds.keystoneservice.steps.context import ServiceContext
 from tests.support.decisions.objects import CHILDREN
 from tests.support.steps.contexts import context, put
-from workflows.api.kinds import KEYSTONE_SERVICE, KORC_PROJECT, PUSH_SECRET
-from workflows.children.removal import RemovalDecision
-from workflows.keystone import manifests
-from workflows.reconcile.decision import Write
-from workflows.reconcile.observed import Body
 
-PROJECT = manifests.managed_manifest(CHILDREN, KORC_PROJECT, "project", {"name": "atlas"})
+PROJECT = child.managed_manifest(CHILDREN, KORC_PROJECT, "project", {"name": "atlas"})
 PUSH = {**CHILDREN.child(PUSH_SECRET, "backup"), "spec": {"deletionPolicy": "Delete"}}
 
 

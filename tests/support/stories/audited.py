@@ -8,19 +8,19 @@ from unittest import mock
 
 from hvac.exceptions import Forbidden
 
+from activities.api.kinds import MARIADB, SECRET_STORE
+from activities.api.openbao import TENANT_STORE
+from activities.api.order import OrderRef
+from activities.api.requests import RESYNC_REQUESTED
+from activities.delivery.database_engine import DatabaseTenant
 from tests.support.fakes.keystone_http import KeystoneSession
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from worker.cli.audit import audit, openbao
-from worker.cli.audit.finding import AuditReport, Problem
+from worker.cli.audit.inventory import AuditReport, Problem
 from worker.cli.audit.keystone_state import AcceptedAccess
 from worker.cli.cluster.clients import CliClients, settings
 from worker.cli.keystone import config, login
-from workflows.api.kinds import MARIADB, SECRET_STORE
-from workflows.api.requests import RESYNC_REQUESTED
-from workflows.api.tenant_store import TENANT_STORE
-from workflows.delivery.database_connections import DatabaseTenant
-from workflows.reconcile.order import OrderRef
 from workflows.registry import with_planes
 
 ACCOUNT = {"project": {"name": "billing", "create": True}, "roles": ["member"]}

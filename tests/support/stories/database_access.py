@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.requests import ROTATE_NOW
+from activities.kinds.mariadbdatabase.delivery import live_credential
 from tests.support.stories.lockouts import LockedOut
-from workflows.api.requests import ROTATE_NOW
-from workflows.mariadbdatabase.delivery import live_credential
 
 
 async def connected(story, name="one"):

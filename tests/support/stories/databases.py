@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import time
 
+from activities.api.kinds import DATABASE, LEASE, MARIADB_DATABASE, SECRET
+from activities.api.openbao import CLIENT
+from activities.kinds.mariadbdatabase import manifests
+from activities.kinds.mariadbdatabase.spec import REFRESH
 from tests.support.databases import Ordering
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.mariadb import Schema, order_of
 from tests.support.stories import left_out
 from tests.support.stories.story import Story, event, ready
 from tests.support.world import World
-from workflows.api.kinds import DATABASE, LEASE, MARIADB_DATABASE, SECRET
-from workflows.api.openbao import CLIENT
-from workflows.api.orders.mariadbdatabase import REFRESH
-from workflows.mariadbdatabase import manifests
 
 SCHEMA = "invoices"
 

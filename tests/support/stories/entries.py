@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import hashlib
 
+from activities.api.kinds import KEYSTONE_CATALOG_ENTRY
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.story import KeystoneStory, event, ready
 from tests.support.world import World
-from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY
 
 TYPES = {"one": "workflow", "two": "workflowv2"}
 

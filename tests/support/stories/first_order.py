@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import TypeVar
 
+from activities.api.kinds import Kind
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.story import Story, ready
-from workflows.api.kinds import Kind
 
 AnyStory = TypeVar("AnyStory", bound=Story)
 

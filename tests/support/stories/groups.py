@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+from activities.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_DOMAIN, KORC_KEYSTONE_GROUP, LEASE
+from activities.api.naming import CLAIMS, GRANT
+from activities.api.order import OrderRef
+from activities.kinds.keystoneroleassignment.checks import IS_OLDER
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories import left_out
 from tests.support.stories.story import KeystoneStory, event, ready
 from tests.support.tenants import PROJECT, prefix
 from tests.support.world import World
-from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_DOMAIN, KORC_KEYSTONE_GROUP, LEASE
-from workflows.keystoneroleassignment.duplicates import IS_OLDER
-from workflows.reconcile.naming import CLAIMS, GRANT
-from workflows.reconcile.order import OrderRef
 
 GROUP = {"name": "Équipe livres", "domainName": "corp"}
 RENAMED = {"name": "books", "domainName": "corp"}

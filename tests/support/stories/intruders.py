@@ -13,6 +13,7 @@ from functools import reduce
 from random import Random
 from typing import ClassVar
 
+from activities.api.kinds import CONTROL_PLANE, LEASE, SECRET
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries
 from tests.support.stories.groups import GROUP, Groups
@@ -24,7 +25,6 @@ from tests.support.stories.teams import IMMUTABLE, KINDS, Team, with_prefix_of
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.tenants import encoded
-from workflows.api.kinds import CONTROL_PLANE, LEASE, SECRET
 
 _OWN_GROUP = {"name": "guests", "domainName": "partners"}
 _FOREIGN = {"controlPlaneRef.name": "theirs", "controlPlaneRef.namespace": "elsewhere"}

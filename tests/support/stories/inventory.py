@@ -5,12 +5,12 @@ from __future__ import annotations
 from base64 import b64decode
 from copy import deepcopy
 
+from activities.api.kinds import SECRET
+from activities.keystone.adoption import INTERIM
 from tests.support.clouds import clouds_in
 from tests.support.fakes.keystone import Refused
 from tests.support.stories.databases import Databases
 from tests.support.stories.vhosts import Vhosts
-from workflows.api.kinds import SECRET
-from workflows.keystone.provision.adoption import INTERIM
 from workflows.registry import REGISTRY
 
 MARKER = "marker"

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from activities.api.payloads import RotationRequest
+from activities.api.requests import ROTATE_NOW
 from tests.support.world import run
-from workflows.api.requests import ROTATE_NOW
-from workflows.reconcile.payloads import RotationRequest
 from workflows.registry import REGISTRY
 
 

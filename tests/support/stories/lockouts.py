@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 from datetime import UTC, datetime
 
-from activities.lockout.passes import LockoutPassRunner
+from activities.api.controlplane import parse_plane_for_namespace
+from activities.api.kinds import CONTROL_PLANE, LEASE
+from activities.api.lockout import AccessEntry, Lockout
+from activities.lockout.steps import LockoutPassRunner
 from tests.support.stories.story import Story
 from tests.support.world import run
-from workflows.api.controlplane import parse_plane_for_namespace
-from workflows.api.kinds import CONTROL_PLANE, LEASE
-from workflows.api.lockout import AccessEntry, Lockout
 
 
 class LockedOut:

@@ -10,6 +10,8 @@ from typing import Any
 
 import yaml
 
+from activities.api.kinds import CONTROL_PLANE, SECRET
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
 from tests.support import clock
 from tests.support.clouds import clouds_in
@@ -22,8 +24,6 @@ from tests.support.stories.snapshots import begun_test
 from tests.support.stories.story import event, ready
 from tests.support.stories.tenants import Tenants, reported
 from tests.support.world import World
-from workflows.api.kinds import CONTROL_PLANE, SECRET
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 URL = "https://keystone.example.org/v3"

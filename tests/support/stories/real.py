@@ -15,14 +15,14 @@ from urllib.parse import urlencode
 
 from typing_extensions import override
 
+from activities.api.kinds import Kind
+from activities.clients.kube.bodies import parse
 from activities.clients.kube.cluster import Object
-from activities.clients.kube.documents import parse
-from activities.clients.kube.responses import error_from_response
+from activities.clients.kube.transport import error_from_response
 from deploy.local import kube
 from deploy.local.api import Api
 from deploy.local.part import Stack
 from tests.support.fakes.apiserver import FakeApiServer, plural_of
-from workflows.api.kinds import Kind
 
 
 class RealServer(FakeApiServer):

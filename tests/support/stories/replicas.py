@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from workflows.api.kinds import MARIADB
+from activities.api.kinds import MARIADB
 
 
 async def with_replica(story, servers=2):

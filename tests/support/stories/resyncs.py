@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from activities.api.kinds import KORC_GROUP
 from activities.clients.kube.cluster import Object
-from workflows.api.kinds import KORC_GROUP
-from workflows.keystone.resync.record import FINDING, IN_DOUBT
+from activities.keystone.findings import FINDING, IN_DOUBT
 
 if TYPE_CHECKING:
     from tests.support.stories.story import Story

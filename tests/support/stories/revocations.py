@@ -11,14 +11,13 @@ import time
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from activities.lockout.activity import LockoutEnforcer
-from activities.lockout.passes import LockoutPassRunner
+from activities.api.kinds import LEASE
+from activities.api.lockout import Lockout, LockoutPhase, lease_name
+from activities.lockout.contract import LeaseRef
+from activities.lockout.steps import LockoutEnforcer, LockoutPassRunner
 from tests.support.stories import left_out
 from tests.support.world import run
 from watcher.queue.lockouts import SETTLED_SECONDS
-from workflows.api.kinds import LEASE
-from workflows.api.lockout import Lockout, LockoutPhase, lease_name
-from workflows.lockout.contract import LeaseRef
 from workflows.registry import REGISTRY
 
 if TYPE_CHECKING:

@@ -6,13 +6,12 @@ import asyncio
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
-from activities.lockout.activity import LockoutEnforcer
-from activities.lockout.passes import LockoutPassRunner
+from activities.api.kinds import LEASE
+from activities.api.lockout import LABELS, Lockout
+from activities.lockout.contract import LeaseRef
+from activities.lockout.steps import LockoutEnforcer, LockoutPassRunner
 from tests.support.world import run
 from worker.cli.revoke import revoke
-from workflows.api.kinds import LEASE
-from workflows.api.lockout import LABELS, Lockout
-from workflows.lockout.contract import LeaseRef
 from workflows.registry import REGISTRY
 
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from activities.api.payloads import RotationRequest
 from tests.support.fakes.keystone import Refused
 from tests.support.stories.story import ready
 from tests.support.world import run
-from workflows.reconcile.payloads import RotationRequest
 
 KINDS = ("credential", "service")
 

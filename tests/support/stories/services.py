@@ -8,16 +8,16 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
+from activities.api.children import REQUESTED
+from activities.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE, KORC_USER, SECRET
+from activities.api.order import OrderRef
+from activities.keystone.logins.passwords import GENERATION
+from activities.keystone.revocation import LOGIN
+from activities.kinds.keystoneservice import manifests
 from tests.support.fakes.keystone import SOMEBODY, Resource
 from tests.support.services import CATALOG
 from tests.support.stories.story import Story, event, ready
 from tests.support.world import World
-from workflows.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE, KORC_USER, SECRET
-from workflows.children.manifests import REQUESTED
-from workflows.keystone.teardown.users_login import LOGIN
-from workflows.keystoneservice import manifests
-from workflows.logins.passwords import GENERATION
-from workflows.reconcile.order import OrderRef
 
 _BY_HAND: dict[str, dict[str, Any]] = {
     "Project": {"name": "imaging", "domainID": "default", "tags": []},

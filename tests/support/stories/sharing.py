@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, LEASE, NAMESPACE
+from activities.api.naming import CLAIMS, GRANT
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
 from deploy.local import kube
 from deploy.local.api import Api
@@ -15,9 +18,6 @@ from tests.support.stories.story import KeystoneStory, event, ready
 from tests.support.stories.tenants import reported
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, prefix
 from tests.support.world import World
-from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, LEASE, NAMESPACE
-from workflows.reconcile.naming import CLAIMS, GRANT
-from workflows.reconcile.order import OrderRef
 
 _GROUP = {"name": "crew"}
 _PAIR = {"userRef": {"name": "one-user"}, "projectRef": {"name": "one-project"}}

@@ -17,8 +17,13 @@ from typing import Any, ClassVar, TypeVar, cast
 
 from temporalio.exceptions import ApplicationError
 
+from activities.api.controlplane import PAUSED
+from activities.api.gates import ACCESS_REVOKED
+from activities.api.kinds import CONTROL_PLANE, Kind
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
+from activities.keystone.adoption import INTERIM
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.fakes.keystone import INSTALLATION, SOMEBODY, Resource
 from tests.support.kinds import KINDS
@@ -30,11 +35,6 @@ from tests.support.stories.revocations import Revocations
 from tests.support.world import NAMESPACE, REGISTRATIONS, World
 from worker.cli.restore.inventory import RestoredObjects
 from worker.cli.restore.restore import prepare
-from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import CONTROL_PLANE, Kind
-from workflows.keystone.provision.adoption import INTERIM
-from workflows.reconcile.gates import ACCESS_REVOKED
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 PAUSES = {"": (0, 0), "; 10 s pass": (1, 10), "; a minute passes": (8, 8), "; 10 minutes pass": (4, 150)}

@@ -5,11 +5,11 @@ from contextlib import suppress
 
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import CONTROL_PLANE
+from activities.api.order import OrderRef
 from tests.support.runner import Runner
 from tests.support.steps.admission import Registered
 from tests.support.stories.databases import Databases
-from workflows.api.kinds import CONTROL_PLANE
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 NAMESPACE = "team-b"

@@ -9,21 +9,20 @@ from datetime import UTC, datetime
 
 from temporalio.exceptions import ApplicationError
 
-from activities.lockout.activity import LockoutEnforcer
-from activities.lockout.passes import LockoutPassRunner
+from activities.api.kinds import LEASE
+from activities.api.lockout import Lockout
+from activities.api.order import OrderRef
+from activities.api.payloads import LifecycleState
+from activities.api.requests import ROTATE_NOW
+from activities.kinds.mariadbdatabase.spec import REFRESH
+from activities.lockout.contract import LeaseRef
+from activities.lockout.steps import LockoutEnforcer, LockoutPassRunner
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.stories.entries import endpoints
 from tests.support.stories.inventory import stem
 from tests.support.stories.story import ready
 from tests.support.stories.targets import NAMESPACE, write
 from tests.support.world import run
-from workflows.api.kinds import LEASE
-from workflows.api.lockout import Lockout
-from workflows.api.orders.mariadbdatabase import REFRESH
-from workflows.api.requests import ROTATE_NOW
-from workflows.lockout.contract import LeaseRef
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import LifecycleState
 from workflows.registry import REGISTRY
 
 KINDS = {

@@ -11,6 +11,8 @@ from base64 import b64decode
 from contextlib import suppress
 from functools import cache
 
+from activities.api.kinds import CONTROL_PLANE, SECRET
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
 from tests.support.clouds import clouds_in
 from tests.support.fakes.external_secrets import FakeExternalSecrets
@@ -20,8 +22,6 @@ from tests.support.stories.snapshots import begun_test
 from tests.support.stories.story import RESTORES, KeystoneStory, Story, event, ready
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, SERVICE, USER, prefix
 from tests.support.world import World
-from workflows.api.kinds import CONTROL_PLANE, SECRET
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 _PARTS = {"user": USER, "project": PROJECT, "role": ROLE, "credential": CREDENTIAL}

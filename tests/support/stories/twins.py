@@ -14,7 +14,12 @@ from datetime import UTC, datetime
 from temporalio import activity
 from temporalio.exceptions import ApplicationError
 
-from activities.lockout.passes import LockoutPassRunner
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import CONTROL_PLANE, LEASE
+from activities.api.lockout import Lockout
+from activities.api.order import OrderRef
+from activities.api.requests import ROTATE_NOW
+from activities.lockout.steps import LockoutPassRunner
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries
 from tests.support.stories.projects import Projects
@@ -23,11 +28,6 @@ from tests.support.stories.story import Story, event, ready
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import NAMESPACE, run
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE, LEASE
-from workflows.api.lockout import Lockout
-from workflows.api.requests import ROTATE_NOW
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 _MAIN_CHILDREN = ("project", "user", "service", "assignment", "mint-cloud", "database", "vhost")

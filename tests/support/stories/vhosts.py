@@ -7,6 +7,7 @@ from base64 import b64decode
 from datetime import UTC, datetime
 from unittest import mock
 
+from activities.api.kinds import RABBITMQ_CLUSTER, RABBITMQ_VHOST, SECRET
 from activities.clients import rabbitmq
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.external_secrets import FakeExternalSecrets
@@ -16,7 +17,6 @@ from tests.support.stories import left_out
 from tests.support.stories.story import RESTORES, Story, event, ready
 from tests.support.tenants import encoded
 from tests.support.world import World
-from workflows.api.kinds import RABBITMQ_CLUSTER, RABBITMQ_VHOST, SECRET
 
 _SUFFIXES = {"Vhost": "vhost", "BrokerUser": "user-v{}", "Permission": "permission-v{}", "Secret": "password-v{}"}
 

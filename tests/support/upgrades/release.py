@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from activities.api.declaration import Registry
 from tests.support.upgrades.releases import Later, LaterTeardown
 from worker import __main__ as program
 from worker import assembly
-from workflows.declaration.kind import Registry
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.registry import REGISTRY

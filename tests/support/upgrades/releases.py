@@ -8,8 +8,8 @@ from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.keystoneproject.workflow import KeystoneProject
 
 with workflow.unsafe.imports_passed_through():
-    from workflows.reconcile import payloads
-    from workflows.run.state import RunState
+    from activities.api import payloads
+    from workflows.schedule import RunState
 
 
 @workflow.defn(name="KeystoneProject", failure_exception_types=[workflow.NondeterminismError])

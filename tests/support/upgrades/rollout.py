@@ -18,14 +18,14 @@ from temporalio.api.enums.v1 import EventType
 from temporalio.api.history.v1 import HistoryEvent
 from temporalio.client import Client
 
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
+from activities.kinds.keystoneproject import reasons
 from deploy.local import kube
 from tests.support.programs import Product
 from tests.support.temporal import temporal_program
 from tests.support.worker.program import Program, free_port
 from tests.support.world import World
-from workflows.keystoneproject import reasons
-from workflows.reconcile.order import OrderRef
 
 
 @dataclass

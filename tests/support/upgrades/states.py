@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 from temporalio.service import RPCError
 
+from activities.api.order import CHANGED, OrderRef
+from activities.kinds.keystoneproject import reasons
 from tests.support.upgrades.rollout import Rollout
 from tests.support.waiting import reconciled, until
-from workflows.keystoneproject import reasons
-from workflows.reconcile.order import CHANGED, OrderRef
 
 
 @dataclass

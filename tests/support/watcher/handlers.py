@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Sequence
 from functools import cache
 
+from activities.api.declaration import Registry
+from activities.api.kinds import Kind
+from activities.api.order import OrderRef
 from watcher.events.handler import EventHandler
-from watcher.events.sources import sources_of
+from watcher.events.mapping import sources_of
 from watcher.index.orders import OrderIndex
-from workflows.api.kinds import Kind
-from workflows.declaration.kind import Registry
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 DELETING = "2026-11-30T00:00:00Z"

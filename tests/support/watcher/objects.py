@@ -7,9 +7,9 @@ import time
 from collections.abc import AsyncIterator
 from typing import Any
 
+from activities.api.lockout import Lockout
+from activities.api.order import OrderRef
 from watcher.queue.signals import SignalNotAccepted
-from workflows.api.lockout import Lockout
-from workflows.reconcile.order import OrderRef
 
 Object = dict[str, Any]
 

@@ -11,6 +11,8 @@ from typing import Any, TypeVar
 
 import yaml
 
+from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, Kind
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import connect_management
@@ -21,11 +23,9 @@ from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.informer.stream import StreamTimings
-from watcher.queue.rates import RateLimits
+from watcher.informer import StreamTimings
 from watcher.queue.signals import Signaller
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, Kind
-from workflows.reconcile.order import OrderRef
+from watcher.queue.workqueue import RateLimits
 from workflows.registry import REGISTRY
 
 Object = dict[str, Any]

@@ -7,7 +7,7 @@ import asyncio
 from temporalio.client import Client
 from temporalio.service import RPCError
 
-from workflows.reconcile.order import OrderRef
+from activities.api.order import OrderRef
 
 
 async def state(client: Client, ref: OrderRef) -> str:

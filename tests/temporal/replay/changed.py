@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from temporalio import workflow
 
-from workflows.run import loop
+from workflows import loop
 
 with workflow.unsafe.imports_passed_through():
-    from workflows.keystoneproject.kind import KIND
-    from workflows.reconcile import payloads
-    from workflows.reconcile.verdict import Outcome
-    from workflows.run.state import RunState
+    from activities.api import payloads
+    from activities.api.verdict import Outcome
+    from activities.kinds.keystoneproject.kind import KIND
+    from workflows.schedule import RunState
 
 
 @workflow.defn(name="KeystoneProject", failure_exception_types=[workflow.NondeterminismError])

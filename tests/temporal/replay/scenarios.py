@@ -11,8 +11,16 @@ from temporalio.client import WorkflowHistory, WorkflowUpdateFailedError
 from temporalio.common import RetryPolicy
 from temporalio.testing import WorkflowEnvironment
 
+from activities.api import payloads, retries
+from activities.api.controlplane import PAUSED
+from activities.api.payloads import FINISHED, RemovalOutcome
+from activities.api.verdict import Verdict, not_ready
 from activities.clients.errors import ClusterError, Conflict, OpenBaoError
-from activities.projection.errors import StepObsolete
+from activities.engine.errors import StepObsolete
+from activities.keystone import membership
+from activities.kinds.keystoneproject import reasons
+from activities.kinds.keystoneservice import reasons as service_reasons
+from activities.kinds.mariadbdatabase import reasons as database_reasons
 from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.databases import delivered as database_delivered
 from tests.support.flows.databases import there as database_there
@@ -35,17 +43,9 @@ from tests.support.flows.tenants import (
 from tests.support.flows.world import FakeWorld, Stop, slow_answer, waiting
 from tests.support.upgrades.releases import LaterTeardown
 from tests.support.waiting import until
-from workflows.api.controlplane import PAUSED
-from workflows.keystone import membership
-from workflows.keystoneproject import reasons
 from workflows.keystoneproject.workflow import KeystoneProject
-from workflows.keystoneservice import reasons as service_reasons
-from workflows.mariadbdatabase import reasons as database_reasons
-from workflows.reconcile import payloads, retries
-from workflows.reconcile.payloads import FINISHED, RemovalOutcome
-from workflows.reconcile.verdict import Verdict, not_ready
-from workflows.run.loop import MANY_SIGNALS
-from workflows.run.state import RunState
+from workflows.loop import MANY_SIGNALS
+from workflows.schedule import RunState
 
 Scenario = Callable[[Flow], Awaitable[None]]
 _FAILED = "workflow_execution_failed_event_attributes"

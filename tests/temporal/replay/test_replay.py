@@ -26,7 +26,7 @@ from tests.temporal.replay.scenarios import SCENARIOS, histories
 from worker.cli.explain import runs
 from worker.runtime.telemetry.tracing import Tracing
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
-from workflows.run.loop import MANY_SIGNALS
+from workflows.loop import MANY_SIGNALS
 
 CHANGED = (ChangedKeystoneProject, KeystoneProjectTeardown)
 

@@ -6,12 +6,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from activities.lockout import contract
 from tests.support.waiting import until
 from tests.support.watcher.objects import ref
 from watcher.queue.signals import TemporalSignaller
 from worker.cli.cluster.orders import Order, OrderList
-from worker.cli.doctor.installation.temporal import check_order_workflows
-from workflows.lockout import contract
+from worker.cli.doctor.temporal import check_order_workflows
 
 
 async def test_the_run_of_a_lockout_is_not_reported_as_a_run_without_an_order(temporal_env):

@@ -7,15 +7,15 @@ from temporalio.api.enums.v1 import EventType
 from temporalio.client import Client, WorkflowExecutionStatus
 from temporalio.testing import WorkflowEnvironment
 
+from activities.api.order import OrderRef
 from tests.support.fakes.scripted_apiserver import Watching, ended, gone, refusal, saying, serving
 from tests.support.waiting import until
 from tests.support.watcher.objects import order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.informer.stream import StreamTimings
-from watcher.queue.rates import RateLimits
+from watcher.informer import StreamTimings
 from watcher.queue.signals import TemporalSignaller
-from workflows.reconcile.order import OrderRef
+from watcher.queue.workqueue import RateLimits
 from workflows.registry import REGISTRY
 
 PACE = StreamTimings(first_pause=0.05, longest_pause=0.2)

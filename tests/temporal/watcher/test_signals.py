@@ -14,12 +14,12 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
+from activities.api import search
+from activities.api.order import OrderRef
 from tests.support.flows.server import serving
 from tests.support.flows.world import FakeWorld
 from tests.support.waiting import until
 from watcher.queue.signals import SignalNotAccepted, TemporalSignaller
-from workflows.reconcile.order import OrderRef
-from workflows.run import search
 
 TENANT = "team-a@edge-1"
 QUEUE = "nobody-polls-this"

@@ -15,18 +15,18 @@ from temporalio.client import WorkflowExecutionStatus
 from temporalio.common import SearchAttributePair, TypedSearchAttributes
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
+from activities.api import search
 from tests.support.fakes.scripted_apiserver import serving
 from tests.support.temporal import dev_server
 from tests.support.waiting import until
 from tests.support.watcher.objects import order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.queue import signals, stuck
+from watcher.queue import recovery, signals
 from watcher.queue.signals import TemporalSignaller
-from worker.cli.doctor.installation import temporal as doctor
+from worker.cli.doctor import temporal as doctor
 from worker.cli.explain.runs import run_of
 from workflows.registry import REGISTRY
-from workflows.run import search
 
 
 class Idle:
@@ -82,7 +82,7 @@ async def start(client, queue, workflow_type, workflow_id, *, of_order=True):
 
 @pytest.mark.row("T15")
 async def test_stuck_runs_are_named_and_restarted_and_other_runs_are_left_alone(client, monkeypatch):
-    monkeypatch.setattr(stuck, "SEARCH_SECONDS", 0.2)
+    monkeypatch.setattr(recovery, "STUCK_SECONDS", 0.2)
     queue, signaller = "stuck", TemporalSignaller(client, "stuck")
     updated, unknown, healthy = (ref(name, "stuck") for name in ("updated", "unknown", "healthy"))
     lockout_id = "Lockout:openstack/lockout"

@@ -11,7 +11,7 @@ from tests.support.watcher.objects import order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.queue.signals import TemporalSignaller
-from worker.cli.doctor.installation.temporal import check_other_task_queues
+from worker.cli.doctor.temporal import check_other_task_queues
 from workflows.registry import REGISTRY
 
 

@@ -14,6 +14,17 @@ from temporalio.exceptions import ApplicationError
 from temporalio.testing import WorkflowEnvironment
 from temporalio.worker import Replayer
 
+from activities.api.order import OrderRef
+from activities.api.payloads import (
+    AdmissionResult,
+    InspectionInput,
+    InspectionResult,
+    LifecycleState,
+    ObservedOrder,
+    PollInput,
+    StatusPatch,
+)
+from activities.api.verdict import Outcome, Verdict
 from tests.support.flows.world import unchanged
 from tests.support.sandbox import sandbox
 from tests.support.telemetry import Told
@@ -23,10 +34,6 @@ from worker import assembly
 from worker.runtime.temporal import connect
 from worker.settings import WorkerSettings
 from workflows.keystoneproject.workflow import KeystoneProject
-from workflows.reconcile.inspection_payloads import InspectionInput, InspectionResult
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import AdmissionResult, LifecycleState, ObservedOrder, PollInput, StatusPatch
-from workflows.reconcile.verdict import Outcome, Verdict
 
 ORDER = ObservedOrder(uid="u", generation=1, resource_version="1", plane_key="openstack/cp")
 READY = Verdict(type="ProjectReady", status=True, reason="ProjectProvisioned", message="")

@@ -18,16 +18,16 @@ from temporalio.common import Priority
 from temporalio.runtime import Runtime, TelemetryConfig
 from temporalio.testing import WorkflowEnvironment
 
+from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.payloads import FINISHING
 from activities.clients import slots
 from activities.clients.errors import ClusterError, OpenBaoError
 from activities.clients.openbao.sessions import OpenBao
 from tests.support.fakes.scripted_apiserver import client, mute
 from tests.support.fakes.scripted_openbao import LOGIN, serving
 from worker import assembly
-from worker.runtime.telemetry.core_metrics import CoreMetrics
+from worker.runtime.telemetry.providers import CoreMetrics
 from worker.settings import WorkerSettings
-from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.reconcile.payloads import FINISHING
 
 SLOTS, SHARE, ORDERS = 8, 2, 12
 

@@ -33,7 +33,7 @@ from tests.support.worker.program import free_port
 from tests.support.worker.settings import settings_for
 from worker.runtime.release import version
 from worker.runtime.telemetry import providers, spans
-from worker.runtime.telemetry.core_metrics import CoreMetrics
+from worker.runtime.telemetry.providers import CoreMetrics
 from worker.runtime.temporal import connect
 
 

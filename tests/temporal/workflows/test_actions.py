@@ -12,6 +12,9 @@ import pytest_asyncio
 from temporalio.testing import WorkflowEnvironment
 from temporalio.worker import UnsandboxedWorkflowRunner
 
+from activities.api.controlplane import PAUSED
+from activities.api.decision import Write, WriteOperation
+from activities.api.kinds import KORC_PROJECT
 from activities.clients.errors import ClusterError, OpenBaoError
 from tests.bench import history
 from tests.support.flows import server
@@ -19,11 +22,8 @@ from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.server import clock_server, serving
 from tests.support.flows.world import FakeWorld, waiting
 from tests.support.waiting import until
-from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import KORC_PROJECT
-from workflows.reconcile.decision import Write, WriteOperation
-from workflows.run import loop
-from workflows.run.loop import LONG_HISTORY
+from workflows import loop
+from workflows.loop import LONG_HISTORY
 
 pytestmark = [pytest.mark.prove, pytest.mark.timeout(900)]
 

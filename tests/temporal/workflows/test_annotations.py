@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.payloads import StepInput
+from activities.api.verdict import Outcome
 from activities.clients.errors import ClusterError
-from activities.step.errors import as_application_errors
+from activities.engine.errors import as_application_errors
 from tests.support.flows.annotations import RESYNC, reconciled
 from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld, UserWorld
 from tests.support.flows.world import FakeWorld
 from tests.support.waiting import until
-from workflows.reconcile.payloads import StepInput
-from workflows.reconcile.verdict import Outcome
 
 
 async def test_each_new_resync_annotation_causes_one_resync_even_if_the_status_loses_it(serve: Serve) -> None:

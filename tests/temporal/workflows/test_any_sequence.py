@@ -10,13 +10,13 @@ from collections.abc import Callable
 import pytest
 from temporalio.service import RPCError
 
+from activities.api.controlplane import PAUSED
+from activities.api.payloads import FINISHED
 from activities.clients.errors import ClusterError, Conflict
 from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
 from tests.support.waiting import until
-from workflows.api.controlplane import PAUSED
-from workflows.reconcile.payloads import FINISHED
 
 _FORBIDDEN = ClusterError("asking", 403, "Forbidden", "no right")
 

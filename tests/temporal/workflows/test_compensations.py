@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 from temporalio.contrib.pydantic import pydantic_data_converter
 
+from activities.api.kinds import CONTROL_PLANE
+from activities.api.payloads import RemovalOutcome, StepInput
 from activities.clients.errors import OpenBaoError
+from activities.kinds.mariadbdatabase.kind import KIND
 from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.world import PLANE_KEY
-from workflows.api.kinds import CONTROL_PLANE
-from workflows.mariadbdatabase.kind import KIND
-from workflows.reconcile.payloads import RemovalOutcome, StepInput
-from workflows.run.state import RunState
+from workflows.schedule import RunState
 
 NAMES = REVOKE, STOP, DROP, SECRET = tuple(compensation.name for compensation in KIND.compensations)
 

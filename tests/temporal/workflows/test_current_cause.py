@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api import search
+from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.payloads import RemovalOutcome
+from activities.api.verdict import not_ready
 from activities.clients.errors import ClusterError
+from activities.keystone import membership
+from activities.kinds.keystoneproject import reasons
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
 from worker.cli.cluster.orders import order_of
-from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.keystone import membership
-from workflows.keystoneproject import reasons
-from workflows.reconcile.payloads import RemovalOutcome
-from workflows.reconcile.verdict import not_ready
-from workflows.run import search
-from workflows.run.state import RunState
+from workflows.schedule import RunState
 
 HELD = not_ready(reasons.PROJECT_READY, membership.REFERENCED_BY_ASSIGNMENTS, "Deletion waits: 'grant'", 180)
 CAUSES: dict[str, RemovalOutcome | Exception] = {

@@ -6,13 +6,13 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from activities.api import retries
+from activities.api.payloads import FINISHED
 from activities.clients.errors import ClusterError, OpenBaoError
+from activities.kinds.mariadbdatabase import reasons
 from tests.support.flows.databases import DatabaseWorld, delivered, there, waits
 from tests.support.flows.server import Serve
 from tests.support.waiting import until
-from workflows.mariadbdatabase import reasons
-from workflows.reconcile import retries
-from workflows.reconcile.payloads import FINISHED
 
 
 @pytest.mark.row("M27")

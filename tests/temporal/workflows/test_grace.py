@@ -6,14 +6,14 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from activities.api import search
 from activities.clients.errors import ClusterError, OpenBaoError
+from activities.kinds.mariadbdatabase import reasons
 from tests.support.flows.databases import DatabaseWorld, there, waits
 from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld
 from tests.support.waiting import until
-from workflows.mariadbdatabase import reasons
-from workflows.run import search
 
 ERRORS = [OpenBaoError("sealed", 503), OpenBaoError("denied", 403), ClusterError("reading", 403, "Forbidden", "no")]
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from activities.api.payloads import InspectionInput, InspectionResult
 from tests.support.flows.annotations import RESYNC, reconciled
 from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld
 from tests.support.flows.world import FakeWorld, slow_answer, unchanged
-from workflows.reconcile.inspection_payloads import InspectionInput, InspectionResult
 
 
 async def test_only_a_resync_checks_keystone_for_manual_changes_and_it_returns_the_result(serve: Serve) -> None:

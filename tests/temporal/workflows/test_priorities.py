@@ -2,11 +2,11 @@
 
 import pytest
 
+from activities.api.payloads import FINISHING
 from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.services import ACCOUNT_WITH_CREDENTIAL, ServiceWorld
 from tests.support.flows.tenants import CredentialWorld, PlaneWorld, UserWorld, VhostWorld
 from tests.support.flows.world import FakeWorld
-from workflows.reconcile.payloads import FINISHING
 
 
 def service_with_credential(name):

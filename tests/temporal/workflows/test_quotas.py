@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
+from activities.api.payloads import RemovalOutcome
+from activities.api.verdict import Verdict, not_ready
 from activities.clients.errors import ClusterError
 from tests.support.flows.tenants import QuotaWorld
 from tests.support.waiting import until
-from workflows.reconcile.payloads import RemovalOutcome
-from workflows.reconcile.verdict import Verdict, not_ready
 
 
 async def test_quotas_are_set_before_the_first_status_and_leave_no_trace_once_removed(serve):

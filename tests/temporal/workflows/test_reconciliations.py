@@ -6,18 +6,17 @@ import re
 
 import pytest
 
+from activities.api import payloads, search
+from activities.api.controlplane import PAUSED
+from activities.api.decision import Decision
+from activities.api.payloads import StepInput
+from activities.api.verdict import Outcome, Verdict
 from activities.clients.errors import ClusterError
+from activities.kinds.keystoneproject import reasons
+from activities.kinds.keystoneproject.kind import KIND
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.waiting import until
-from workflows.api.controlplane import PAUSED
-from workflows.keystoneproject import reasons
-from workflows.keystoneproject.kind import KIND
-from workflows.reconcile import payloads
-from workflows.reconcile.decision import Decision
-from workflows.reconcile.payloads import StepInput
-from workflows.reconcile.verdict import Outcome, Verdict
-from workflows.run import search
 
 
 async def test_a_new_order_runs_its_step_as_an_activity(serve: Serve) -> None:

@@ -15,8 +15,8 @@ from tests.support.flows.gate import Gate, carries_on, ends
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.waiting import until
-from workflows.run.loop import LONG_HISTORY, MANY_SIGNALS
-from workflows.run.state import RunState
+from workflows.loop import LONG_HISTORY, MANY_SIGNALS
+from workflows.schedule import RunState
 
 STORM = 1500
 

@@ -11,27 +11,26 @@ from types import SimpleNamespace
 import pytest
 from temporalio.api.enums.v1 import EventType
 
+from activities.api import payloads, search
+from activities.api.controlplane import PAUSED
+from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.payloads import FINISHED, RemovalOutcome, StepInput
+from activities.api.verdict import Outcome, Verdict
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
-from activities.projection import guard as pens
-from activities.projection.errors import StepExpired
-from activities.projection.guard import WriteGuard
+from activities.engine import guard as pens
+from activities.engine.errors import StepExpired
+from activities.engine.guard import WriteGuard
+from activities.keystone import membership
+from activities.kinds.keystoneproject import reasons
+from activities.kinds.keystoneproject.kind import KIND
 from tests.support.flows.flow import Flow, let_step_time_out
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, Hook, Stop
 from tests.support.upgrades.releases import LaterTeardown
 from tests.support.waiting import until
-from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.keystone import membership
-from workflows.keystoneproject import reasons
-from workflows.keystoneproject.kind import KIND
 from workflows.keystoneproject.workflow import KeystoneProject
-from workflows.reconcile import payloads
-from workflows.reconcile.payloads import FINISHED, RemovalOutcome, StepInput
-from workflows.reconcile.verdict import Outcome, Verdict
-from workflows.run import search
-from workflows.run.state import RunState
+from workflows.schedule import RunState
 
 LEFT = "Project openstack/x to be gone"
 

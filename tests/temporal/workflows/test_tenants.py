@@ -7,14 +7,14 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from temporalio.client import WorkflowUpdateFailedError
 
-from activities.step.options import StepOptions
+from activities.api.client import Rotated
+from activities.engine.context import StepOptions
+from activities.kinds.credentialrotation.decide import false_verdict
 from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld, RotationWorld, TenantWorld, UserWorld, VhostWorld
 from tests.support.flows.world import Dictated
 from tests.support.waiting import until
-from workflows.credentialrotation.targets import false_verdict
-from workflows.run.results import Rotated
 
 each_kind = pytest.mark.parametrize("made", [UserWorld, CredentialWorld, VhostWorld])
 

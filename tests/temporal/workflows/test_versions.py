@@ -31,7 +31,7 @@ from tests.support.upgrades.releases import Later, LaterTeardown
 from tests.support.waiting import until
 from worker import assembly, versions
 from worker.encryption import NONE
-from worker.runtime.telemetry.core_metrics import CoreMetrics
+from worker.runtime.telemetry.providers import CoreMetrics
 from worker.runtime.temporal import data_converter
 from worker.settings import WorkerSettings
 from workflows.registry import REGISTRY

@@ -8,19 +8,18 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api import retries
+from activities.api.decision import Decision, Observed
+from activities.api.kinds import CONTROL_PLANE
 from activities.clients.errors import ClusterError, Conflict
+from activities.kinds.keystoneproject.decide import decide
+from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 from tests.support import things
 from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
 from tests.support.waiting import until
-from workflows.api.kinds import CONTROL_PLANE
-from workflows.api.orders.keystoneproject import KeystoneProjectSpec
-from workflows.keystoneproject.decide import decide
-from workflows.reconcile import retries
-from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Observed
-from workflows.run.state import RunState
+from workflows.schedule import RunState
 
 PLANES = CONTROL_PLANE.plural
 FORBIDDEN = ClusterError("applying Project", 403, "Forbidden", "no right to patch projects")

@@ -6,20 +6,20 @@ from types import SimpleNamespace
 
 import pytest
 
+from activities.api.controlplane import ControlPlane
+from activities.api.order import OrderRef
+from activities.api.requests import ROTATE
 from worker.cli.arguments import OrderName, Selection, WaitGoal
-from worker.cli.cluster import lookup
+from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, settings
 from worker.cli.cluster.orders import FailedList, OrderList
-from worker.cli.doctor.plane import planes
+from worker.cli.doctor import planes
 from worker.cli.explain.remedies import chapters, remedy
 from worker.cli.listing import selecting
 from worker.cli.output.errors import CommandError
 from worker.cli.plane import assign
 from worker.cli.plane.assignment_editor import Change, EditEffect
 from worker.cli.waiting import wait
-from workflows.api.controlplane import ControlPlane
-from workflows.api.requests import ROTATE
-from workflows.reconcile.order import OrderRef
 
 
 async def wait_for_users(monkeypatch, names, condition, generation=1, annotations=None):
@@ -33,7 +33,7 @@ async def wait_for_users(monkeypatch, names, condition, generation=1, annotation
     async def home(_reach, _ref):
         return SimpleNamespace(get=get)
 
-    monkeypatch.setattr(lookup, "home", home)
+    monkeypatch.setattr(orders, "home", home)
     reach = CliClients(None, settings(), None, None)
     named = [OrderName(kind="KeystoneUser", cluster="", namespace="shop", name=name) for name in names]
     return await wait.run(reach, named=named, goal=WaitGoal("Ready"), timeout=0.4, output="text")

@@ -13,12 +13,12 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from activities.kinds.registry import ALL_KINDS
 from worker.cli import FILES, arguments, commands
 from worker.cli.__main__ import main
 from worker.cli.arguments import Selection
 from worker.cli.cluster.clients import CliClients, settings
 from worker.cli.verbs import ClusterCommand
-from workflows.declared import ALL_KINDS
 from workflows.registry import with_planes
 
 VERBS = ("explain", "describe", "wait", "credentials", "resync", "rotate", "refresh")
@@ -298,7 +298,7 @@ def test_list_and_wait_import_neither_temporal_nor_the_workflows(tmp_path: Path)
         for words in ("list", "wait ksproj a/b", "wait ksuser --all -n a"):
             with contextlib.suppress(SystemExit):
                 main(words.split(), prog_name="c5c3-orders")
-        print({"temporalio", "workflows.declaration.kind", "hvac", "openstack", "keystoneauth1"} & set(sys.modules))
+        print({"temporalio", "activities.api.declaration", "hvac", "openstack", "keystoneauth1"} & set(sys.modules))
     """
     (tmp_path / "config").write_text(
         "{current-context: c, contexts: [{name: c, context: {cluster: c, user: u}}],"

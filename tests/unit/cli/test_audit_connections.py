@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 from hvac.exceptions import Forbidden, VaultDown
 
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import MARIADB
 from activities.clients.errors import ClusterError
+from activities.delivery.database_engine import InvalidSetup, build_database_tenant
 from deploy.openbao.__main__ import parser
 from worker.cli.audit import connections
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import MARIADB
-from workflows.delivery.database_connections import InvalidSetup, build_database_tenant
 
 PRIMARY = "keystone-dbs"
 PASSWORD = "s3cret"

@@ -6,6 +6,8 @@ from unittest import mock
 
 import pytest
 
+from activities.api import kinds
+from activities.api.openbao import ENGINE
 from activities.clients.errors import ClusterError
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.fakes.keystone import FakeKeystone
@@ -15,11 +17,9 @@ from tests.support.stories.known import in_memory
 from tests.support.stories.targets import register
 from worker.cli.audit import keystone, unread
 from worker.cli.audit.audit import _fold
-from worker.cli.audit.finding import Problem
+from worker.cli.audit.inventory import Problem
 from worker.cli.audit.keystone_state import AcceptedAccess, ResourcesToRead
 from worker.cli.keystone.lists import KeystoneLister
-from workflows.api import kinds
-from workflows.api.openbao import ENGINE
 
 story_test = in_memory(AuditedTenant)
 

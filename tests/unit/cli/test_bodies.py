@@ -2,8 +2,7 @@
 
 import pytest
 
-from worker.cli.output.errors import sanitize_line
-from worker.cli.output.response_bodies import simplify_bodies
+from worker.cli.output.errors import sanitize_line, simplify_bodies
 
 BEFORE = "Expected HTTP response code [201] when accessing [POST https://keystone/v3/users], but got 400 instead: "
 

@@ -13,6 +13,8 @@ import yaml
 from click.shell_completion import ShellComplete
 from click.testing import CliRunner
 
+from activities.api.naming import WATCHER_LEASE, ownership_labels
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError
 from tests.support.command_line import closed_port
 from tests.support.fakes.static_apiserver import serving
@@ -20,8 +22,6 @@ from worker.cli import FILES
 from worker.cli.__main__ import main
 from worker.cli.cluster.clients import describe_error
 from worker.runtime.installation import Installation
-from workflows.reconcile.naming import WATCHER_LEASE, ownership_labels
-from workflows.reconcile.order import OrderRef
 
 COMMANDS = (
     "list",

@@ -11,6 +11,9 @@ from unittest.mock import AsyncMock
 import pytest
 from rich.console import Console
 
+from activities.api.kinds import LEASE
+from activities.api.lockout import Lockout
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from tests.support.command_line import given_options
@@ -19,14 +22,11 @@ from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli.act import pause
 from worker.cli.arguments import OrderName
 from worker.cli.cluster.orders import Order, order_of
+from worker.cli.doctor import orders as expiring
 from worker.cli.doctor.check import Check
-from worker.cli.doctor.orders import expiring
 from worker.cli.explain import printing, report
 from worker.cli.plane import assign
 from worker.cli.plane.assignment_editor import Change, EditEffect
-from workflows.api.kinds import LEASE
-from workflows.api.lockout import Lockout
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY, with_planes
 
 KIND = REGISTRY["KeystoneApplicationCredential"]
@@ -43,7 +43,7 @@ def summary(raw: Object) -> Order:
 
 
 async def warnings(management: Any, *orders: Object) -> list[Check]:
-    return await expiring.checks(management, [summary(raw) for raw in orders], REGISTRY)
+    return await expiring.check_expiry(management, [summary(raw) for raw in orders], REGISTRY)
 
 
 def explanation(raw: Object) -> str:

@@ -6,14 +6,14 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from activities.api.controlplane import ControlPlane
+from activities.api.documents import LimitedDecoder, LimitedLoader
 from activities.clients.kube import kubeconfig
+from activities.kinds.controlplane import logins
 from worker.cli.__main__ import main
-from worker.cli.keystone import loader, stored_credential
+from worker.cli.keystone import config, stored_credential
 from worker.cli.output.errors import CommandError
 from worker.cli.plane.credential import with_auth_url
-from workflows.api.controlplane import ControlPlane
-from workflows.api.documents import LimitedDecoder, LimitedLoader
-from workflows.controlplane import logins
 
 DEEP = "more than 100 levels"
 
@@ -40,7 +40,7 @@ def test_every_reader_names_the_exceeded_limit(text, fault):
     with pytest.raises(kubeconfig.BadKubeconfig, match=fault):
         kubeconfig.parse(text.encode(), "the kubeconfig")
     with pytest.raises(CommandError, match=fault):
-        loader._parse_file("clouds.yaml", text.encode())
+        config._parse_file("clouds.yaml", text.encode())
     with pytest.raises(CommandError, match=fault):
         stored_credential._entry({"clouds.yaml": text.encode()}, "admin")
     with pytest.raises(CommandError, match=fault):
@@ -49,7 +49,7 @@ def test_every_reader_names_the_exceeded_limit(text, fault):
 
 def test_json_beyond_the_recursion_limit_is_rejected():
     with pytest.raises(CommandError, match=DEEP):
-        loader._parse_file("clouds.json", b"[" * 100_000)
+        config._parse_file("clouds.json", b"[" * 100_000)
 
 
 def test_documents_within_the_limits_are_read():

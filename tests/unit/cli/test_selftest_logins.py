@@ -11,7 +11,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 from worker.cli.output.errors import CommandError
-from worker.cli.selftest.logins import TeamLogin
+from worker.cli.selftest.team import TeamLogin
 
 
 @contextmanager

@@ -8,24 +8,22 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import CONTROL_PLANE, KEYSTONE_USER, KORC_PROJECT, SECRET
+from activities.api.ownership import describe_foreign_child
 from activities.clients.errors import ClusterError, NotServed
+from activities.keystone import messages
+from activities.kinds.controlplane import decide
+from activities.kinds.keystoneservice.spec import KeystoneServiceSpec
 from tests.support.command_line import given_options
-from worker.cli.cluster import prefixes
+from worker.cli import consumers
+from worker.cli.cluster import assignments
 from worker.cli.cluster.clients import settings
 from worker.cli.cluster.orders import order_of
-from worker.cli.consumers import stale
-from worker.cli.doctor.installation import management, own_temporal, permissions
-from worker.cli.doctor.orders import deletions
-from worker.cli.doctor.plane import stores
+from worker.cli.doctor import installation, orders, permissions, stores
 from worker.cli.explain.remedies import chapters
 from worker.cli.output.errors import sanitize_line
 from worker.runtime.installation import Installation
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_USER, KORC_PROJECT, SECRET
-from workflows.api.orders.keystoneservice import KeystoneServiceSpec
-from workflows.controlplane import database
-from workflows.keystone import recreate
-from workflows.reconcile.ownership import describe_foreign_child
 
 FORBIDDEN = ClusterError("listing", 403, "Forbidden", "")
 CATALOG = {"catalog": {"serviceType": "dns"}}
@@ -45,16 +43,16 @@ def service(**blocks):
     ],
 )
 def test_advice_to_recreate_an_account_is_a_valid_edit_and_names_the_deleted_project(blocks, start):
-    advice = recreate.account_instructions(service(**blocks), project_is_gone=False)
+    advice = messages.account_instructions(service(**blocks), project_is_gone=False)
     assert advice.startswith(start)
     assert "also deletes project 'billing'" in advice
-    assert "billing" not in recreate.account_instructions(service(**blocks), project_is_gone=True)
+    assert "billing" not in messages.account_instructions(service(**blocks), project_is_gone=True)
 
 
 def test_order_is_deleted_to_recreate_its_service_only_if_it_has_no_account():
-    assert recreate.catalog_instructions(service(**CATALOG)).startswith("Delete the order")
-    assert recreate.catalog_instructions(service(**CATALOG, **ACCOUNT)).startswith("Remove spec.catalog")
-    assert recreate.catalog_removal_instruction(service(**CATALOG, **ACCOUNT), "X") == "remove spec.catalog from X"
+    assert messages.catalog_instructions(service(**CATALOG)).startswith("Delete the order")
+    assert messages.catalog_instructions(service(**CATALOG, **ACCOUNT)).startswith("Remove spec.catalog")
+    assert messages.catalog_removal_instruction(service(**CATALOG, **ACCOUNT), "X") == "remove spec.catalog from X"
 
 
 def empty_cluster(namespace="ops", account="c5c3-operator", name=""):
@@ -76,7 +74,7 @@ def empty_cluster(namespace="ops", account="c5c3-operator", name=""):
 
 
 async def remedy_for_crd(cluster, kind, given):
-    return (await management.check_crds("any", cluster, (kind,), "default", settings=given))[0].remedy
+    return (await installation.check_crds("any", cluster, (kind,), "default", settings=given))[0].remedy
 
 
 async def test_install_command_keeps_the_operators_namespace_and_the_cluster():
@@ -110,7 +108,7 @@ async def test_target_cluster_without_a_crd_is_not_advised_to_install_the_operat
 @pytest.mark.parametrize(("ref", "is_offered"), [({}, True), ({"name": "corp"}, False)])
 def test_setup_eso_tenant_is_suggested_only_for_the_store_that_it_creates(ref, is_offered):
     plane = ControlPlane.model_validate({"metadata": {"namespace": "a", "name": "cp"}, "spec": {"secretStoreRef": ref}})
-    for advice in (database.store_missing(plane, "").message, stores._advice_to_create_stores([plane])):
+    for advice in (decide.store_missing(plane, "").message, stores._advice_to_create_stores([plane])):
         assert ("setup-eso-tenant" in advice, "spec.secretStoreRef" in advice) == (is_offered, not is_offered)
 
 
@@ -144,8 +142,8 @@ async def test_kubectl_commands_for_a_target_cluster_get_no_context(cluster):
     order = order_of(KEYSTONE_USER, cluster or "management", {"metadata": {"namespace": "a", "name": "b"}})
     clusters = SimpleNamespace(get=AsyncMock(side_effect=FORBIDDEN))
     with given_options("--context=prod"):
-        (check,) = deletions.force_deleted_orders({("a", cluster): [order]})
-        hint = await prefixes._existing_namespaces(clusters, None, "pr-*", cluster)
+        (check,) = orders.force_deleted_orders({("a", cluster): [order]})
+        hint = await assignments._existing_namespaces(clusters, None, "pr-*", cluster)
         printed = sanitize_line(check.remedy), check.model_dump()["remedy"], sanitize_line(hint)
     assert [text.count("kubectl --context=prod") for text in printed] == ([0, 0, 0] if cluster else [3, 3, 1])
 
@@ -154,17 +152,17 @@ async def test_commands_for_another_machine_or_kubeconfig_get_no_context():
     forbidding = SimpleNamespace(create=AsyncMock(side_effect=FORBIDDEN))
     with given_options("--context=prod"):
         (unchecked,) = await permissions.checks(forbidding, settings(), "", "admin")
-        on_laptop = own_temporal.report_unreachable(Installation(login="admin"), "ops")
-        for text in (unchecked.remedy, on_laptop.text, stale.skipped_on(["edge"])):
+        on_laptop = installation.report_unreachable(Installation(login="admin"), "ops")
+        for text in (unchecked.remedy, on_laptop.text, consumers.skipped_on(["edge"])):
             assert re.search("`c5c3-orders (doctor|explain)`", sanitize_line(f"-> {text}"))
-        in_pod = own_temporal.report_unreachable(Installation(), "ops")
+        in_pod = installation.report_unreachable(Installation(), "ops")
         assert "kubectl --context=prod -n ops exec" in sanitize_line(in_pod.text)
 
 
 async def test_advice_to_start_the_operator_has_the_context(monkeypatch):
-    monkeypatch.setattr(management, "observe_lease_renewal", AsyncMock(return_value=("", False)))
+    monkeypatch.setattr(installation, "observe_lease_renewal", AsyncMock(return_value=("", False)))
     with given_options("--context=prod"):
-        (check,) = await management._check_watcher(SimpleNamespace(get=AsyncMock(return_value=None)), "ops")
+        (check,) = await installation._check_watcher(SimpleNamespace(get=AsyncMock(return_value=None)), "ops")
         assert sanitize_line(check.remedy).endswith("start `c5c3-orders --context=prod run`")
 
 

@@ -7,18 +7,18 @@ from copy import deepcopy
 import pytest
 from click.testing import CliRunner
 
+from activities.api.plane_spec import describe_quotas
+from activities.api.requests import ROTATE
+from activities.api.validation.objects import STATUS, well_formed_status
+from activities.api.validation.on_targets import SPECS
+from activities.kinds.registry import ORDER_KINDS
 from tests.support.fakes.static_apiserver import serving
 from worker.cli import credentials
 from worker.cli.__main__ import main
 from worker.cli.cluster.orders import order_of
-from worker.cli.doctor.orders import ready_orders, waits
+from worker.cli.doctor import orders
 from worker.cli.explain.report import delivered_credential
 from worker.cli.output.errors import CommandError
-from workflows.api.orders.on_targets import SPECS
-from workflows.api.plane_spec import describe_quotas
-from workflows.api.requests import ROTATE
-from workflows.api.validation.status import STATUS, well_formed_status
-from workflows.declared import ORDER_KINDS
 
 CONTROLS = "\x1b[2J\x9b\x7f\u202e"
 FAILING = {"type": "DatabaseReady", "status": "False", "reason": "ControlPlaneNotFound", "message": f"a{CONTROLS}b"}
@@ -94,8 +94,8 @@ def test_well_formed_status_with_every_kinds_fields_breaks_no_check_of_the_docto
     meta = {"namespace": "a", "name": "forged", "uid": [], "annotations": {ROTATE: "x"}}
     for resource in SPECS:
         order = order_of(resource, "edge-1", {"metadata": meta, "spec": None, "status": status})
-        waits.checks([order], ORDER_KINDS)
-        assert ready_orders.connected_users([order])
+        orders.check_waits([order], ORDER_KINDS)
+        assert orders.connected_users([order])
         assert delivered_credential(order, ORDER_KINDS[order.kind])
         assert describe_quotas(order.status["quotas"])
 

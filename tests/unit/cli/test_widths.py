@@ -8,7 +8,7 @@ import pytest
 from rich.console import Console
 
 from tests.support.order_summaries import order
-from worker.cli.listing import listing, watch
+from worker.cli.listing import listing
 from worker.cli.output import show
 
 
@@ -46,9 +46,9 @@ def test_no_command_or_name_is_broken_across_lines(text: str, whole: str, width:
 
 def test_watch_output_that_starts_empty_fits_later_orders_into_the_terminal_width(monkeypatch, capsys) -> None:
     monkeypatch.setenv("COLUMNS", "80")
-    printer = watch.EventPrinter([], "text", "")
+    printer = listing.EventPrinter([], "text", "")
     for _ in range(2):
-        printer.show(watch.OrderEvent(type="ADDED", order=order()))
+        printer.show(listing.OrderEvent(type="ADDED", order=order()))
     lines = capsys.readouterr().out.splitlines()
     assert max(map(len, lines)) <= 80
     assert sum(line.startswith("KIND") for line in lines) == 2

@@ -15,6 +15,9 @@ import pytest
 from click.testing import CliRunner
 from rich.console import Console
 
+from activities.api.kinds import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
+from activities.api.naming import order_from_labels, ownership_labels
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig
@@ -24,12 +27,9 @@ from worker.cli.cluster import kubeconfig, orders, rotations
 from worker.cli.cluster.clients import CliClients, settings
 from worker.cli.doctor import doctor
 from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
-from worker.cli.doctor.installation.permissions import Permission, needed_on_management, needed_on_target
-from worker.cli.explain import children, printing, remedies, report
+from worker.cli.doctor.permissions import Permission, needed_on_management, needed_on_target
+from worker.cli.explain import printing, remedies, report
 from worker.cli.listing import listing
-from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
-from workflows.reconcile.naming import order_from_labels, ownership_labels
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
@@ -97,7 +97,7 @@ def test_child_states_are_shown_with_their_controllers_messages() -> None:
     meta = {"name": "x", "namespace": "openstack", "generation": 2, "uid": "u"}
 
     def state(kind: Any, **more: Any) -> tuple[str, str]:
-        child = children.explained_child(kind, "management", {"metadata": {**meta, **more.pop("meta", {})}, **more})
+        child = report.explained_child(kind, "management", {"metadata": {**meta, **more.pop("meta", {})}, **more})
         return child.state, child.message
 
     def status(type_: str, value: str, reason: str = "R", message: str = "words", generation: int = 2) -> Object:

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 import yaml
 
+from activities.api.kinds import CONTROL_PLANE
 from activities.clients.kube.cluster import Object
 from deploy.local.parts.crds import load
 from tests.support.admission.corpus import Case, all_cases
 from tests.support.admission.definitions import DEPLOY, definitions
-from workflows.api.kinds import CONTROL_PLANE
 from workflows.registry import REGISTRY
 
 DEFINITIONS = {d["metadata"]["name"]: d for d in definitions()}

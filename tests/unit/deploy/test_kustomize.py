@@ -8,10 +8,10 @@ import subprocess
 import pytest
 import yaml
 
+from activities.api.references import name_at
 from deploy.local import kube
 from tests import ROOT
 from tests.support.deploy import recipes
-from workflows.declaration.references import name_at
 from workflows.registry import REGISTRY
 
 COMPONENT = ROOT / "deploy" / "kustomize"

@@ -9,10 +9,10 @@ import subprocess
 import pytest
 import yaml
 
+from activities.api.naming import claim_name
 from tests import ROOT
 from tests.support.deploy.helm import DEPLOY, PRODUCT, named, notes, variables
 from tests.support.pages import blocks
-from workflows.reconcile.naming import claim_name
 
 pytestmark = pytest.mark.timeout(2400)
 

@@ -14,6 +14,8 @@ import hvac
 import pytest
 import requests
 
+from activities.delivery.database_engine import DatabaseTenant
+from activities.kinds.mariadbdatabase import sql
 from deploy.local.part import Stack
 from deploy.local.parts import openbao as part
 from deploy.local.ports import is_free
@@ -24,8 +26,6 @@ from tests import ROOT
 from tests.support.deploy.openbao import DATABASE_ROLES, MINIMAL, POLICIES, ROLES, contents
 from tests.support.deploy.tokens import JWT
 from tests.support.pages import commands_under
-from workflows.delivery.database_connections import DatabaseTenant
-from workflows.mariadbdatabase import users
 
 
 @pytest.fixture(scope="module")
@@ -166,11 +166,11 @@ def test_operator_can_write_roles_only_for_the_connections_of_planes(connection:
     client = connection.client()
     client.token = client.auth.token.create(policies=["c5c3-operator"], ttl="5m")["auth"]["client_token"]
     path = "database/mariadb/roles/order.openstack.reports-12345678-database"
-    client.write_data(path, data=users.role("reports", "openstack"))
+    client.write_data(path, data=sql.role("reports", "openstack"))
     assert client.read(path)["data"]["db_name"] == "keystone-openstack"
     for other in ("billing", "glance-openstack", ""):
         with pytest.raises(hvac.exceptions.Forbidden):
-            client.write_data(path, data={**users.role("reports", "openstack"), "db_name": other})
+            client.write_data(path, data={**sql.role("reports", "openstack"), "db_name": other})
     client.delete(path)
 
 

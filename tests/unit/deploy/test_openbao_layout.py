@@ -9,12 +9,12 @@ from urllib.parse import parse_qsl
 
 import pytest
 
+from activities.api.openbao import tenant_store
+from activities.delivery.database_engine import DatabaseTenant, InvalidSetup
 from deploy.openbao import layout
 from deploy.openbao.__main__ import main, parser
 from deploy.openbao.bootstrap import Connection, Reviewer
 from deploy.openbao.kubernetes import Cluster, read_database_tenant
-from workflows.api.tenant_store import tenant_store
-from workflows.delivery.database_connections import DatabaseTenant, InvalidSetup
 
 OWN = "{{identity.entity.aliases.auth_kubernetes_1.metadata.service_account_namespace}}"
 TEXTS = layout.policy_texts("auth_kubernetes_1")

@@ -11,7 +11,7 @@ from tests import ROOT
 from tests.support.deploy.chart_values import ENCRYPTED, EVERYTHING
 from tests.support.deploy.helm import NEEDED, PRODUCT, STANDALONE, Helm, Object, merged, named, notes, variables
 from tests.support.pages import blocks_under
-from watcher.standalone.pod import UID_VARIABLE
+from watcher.standalone.lease import UID_VARIABLE
 
 pytestmark = pytest.mark.timeout(2400)
 

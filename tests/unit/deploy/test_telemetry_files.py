@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 import re
 
+from activities.lockout import contract
 from tests.support.deploy.telemetry_files import DASHBOARD, RUNBOOK, alerts, dashboard, documented, named_in
 from watcher.index.statistics import reasons_of
-from worker.cli.doctor.plane.served_planes import PROBE_DEADLINE
+from worker.cli.doctor.planes import PROBE_DEADLINE
 from worker.cli.explain.remedies import chapters
-from workflows.lockout import contract
 from workflows.registry import REGISTRY, with_planes
 
 ENTRIES = re.findall(r"^## (\w+)$", RUNBOOK.read_text(), re.MULTILINE)

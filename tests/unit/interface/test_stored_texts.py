@@ -8,13 +8,13 @@ import pytest
 from tests import ROOT
 
 READ_BACK_FROM_A_STATUS = {
-    "delivery/pending_backup.py": ["has the current credential, which has no backup yet."],
+    "delivery/backup.py": ["has the current credential, which has no backup yet."],
     "delivery/secret.py": ["If the policy requires a label, add it to spec.secret.labels"],
-    "keystone/resync/rejection.py": ["Keystone refuses the plane's admin"],
-    "logins/rejected_password.py": [
+    "keystone/findings.py": ["Keystone refuses the plane's admin"],
+    "keystone/logins/login.py": [
         "The user may be locked out for a while, have no role on the project, or have another password."
     ],
-    "mariadbdatabase/servers.py": ["Connections of the revoked logins may stay open"],
+    "kinds/mariadbdatabase/delivery.py": ["Connections of the revoked logins may stay open"],
 }
 """A decision or the CLI searches the status for these, and an earlier release may have written that status."""
 
@@ -40,7 +40,7 @@ def template(part):
 
 @pytest.mark.parametrize(("file", "texts"), READ_BACK_FROM_A_STATUS.items())
 def test_stored_message_is_not_reworded(file, texts):
-    present = Counter(strings(ast.parse((ROOT / "workflows" / file).read_text())))
+    present = Counter(strings(ast.parse((ROOT / "activities" / file).read_text())))
     assert list(Counter(texts) - present) == [], __doc__
 
 

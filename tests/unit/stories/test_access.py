@@ -2,12 +2,12 @@
 
 import pytest
 
+from activities.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_USER
 from tests.support import clock
 from tests.support.fakes.rules import V2_6, VERSIONS
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, reported, roles_of, story_test
 from tests.support.tenants import prefix
-from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_USER
 
 
 def play(*lines, korc=V2_6):

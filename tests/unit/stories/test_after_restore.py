@@ -5,6 +5,7 @@ from unittest import mock
 
 import pytest
 
+from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_USER
 from activities.clients.errors import ClusterError, Conflict
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.rules import VERSIONS
@@ -15,7 +16,6 @@ from tests.support.stories.vhosts import Vhosts
 from tests.support.tenants import prefix
 from worker.cli.output.errors import CommandError
 from worker.cli.restore.report import RepairCounts
-from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_USER
 
 ID = "c5c3.io/keystone-id"
 either_backup = pytest.mark.parametrize("status", [True, False], ids=["with status", "without status"])

@@ -9,6 +9,9 @@ from random import Random
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.controlplane import PAUSED
+from activities.api.kinds import KEYSTONE_PROJECT, LEASE
+from activities.api.lockout import LABELS, AccessEntry, LockoutPhase, LockoutReport
 from activities.clients.errors import ClusterError
 from tests.support.arbitrary_json import distorted
 from tests.support.stories import revoke_command
@@ -16,9 +19,6 @@ from tests.support.stories.edge_team import LAB, SHOP, SPECS, on_edge, team_test
 from tests.support.stories.story import ready
 from tests.support.things import NOW
 from tests.support.world import run
-from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import KEYSTONE_PROJECT, LEASE
-from workflows.api.lockout import LABELS, AccessEntry, LockoutPhase, LockoutReport
 
 MOST_ANNOTATION_BYTES = 256 * 1024
 

@@ -5,18 +5,18 @@ from __future__ import annotations
 from base64 import b64encode
 from datetime import UTC, datetime
 
+from activities.api import kinds
+from activities.api.lockout import PROJECTS, Lockout
+from activities.api.naming import ownership_labels
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import REGISTRATION_LABEL, UnregisteredCluster
+from activities.keystone import findings
 from tests.support.fakes.keystone import DOMAIN
 from tests.support.stories.audited import AuditedTenant
 from tests.support.stories.known import in_memory
 from tests.support.world import REGISTRATIONS
-from worker.cli.audit.finding import Problem
-from workflows.api import kinds
-from workflows.api.lockout import PROJECTS, Lockout
-from workflows.keystone import findings
-from workflows.reconcile.naming import ownership_labels
-from workflows.reconcile.order import OrderRef
+from worker.cli.audit.inventory import Problem
 
 story_test = in_memory(AuditedTenant)
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 
+from activities.api.kinds import SECRET
 from tests.support.stories.known import in_memory
 from tests.support.stories.leaks import live, rotate_now
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.stories.vhosts import Vhosts
-from workflows.api.kinds import SECRET
 
 HOUR = 3600
 DAY = 24 * HOUR

@@ -2,8 +2,8 @@
 
 import pytest
 
+from activities.keystone.messages import describe_unstorable
 from tests.support.stories.tenants import reported, story_test
-from workflows.keystone.unsupported_characters import describe_unstorable
 
 
 @pytest.mark.parametrize(

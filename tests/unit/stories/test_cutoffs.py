@@ -2,6 +2,7 @@
 
 import pytest
 
+from activities.api.kinds import KORC_USER
 from tests.support.fakes.rules import MAIN
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.entries import Entries, endpoints
@@ -10,7 +11,6 @@ from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, roles_of, story_test
 from tests.support.stories.vhosts import Vhosts
-from workflows.api.kinds import KORC_USER
 
 
 def all_done(accesses):

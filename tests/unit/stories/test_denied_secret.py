@@ -3,10 +3,10 @@
 import pytest
 from temporalio import activity
 
+from activities.api.kinds import SECRET
 from activities.clients.errors import ClusterError
 from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.tenants import story_test
-from workflows.api.kinds import SECRET
 
 
 def deny_secrets(story, *methods):

@@ -5,6 +5,9 @@ from typing import NamedTuple
 
 import pytest
 
+from activities.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, SECRET, Kind
+from activities.keystone.adoption import KEYSTONE_ID
+from activities.keystone.updates import ORDERED_NAME
 from tests.support.fakes.keystone import INSTALLATION
 from tests.support.stories.entries import endpoints
 from tests.support.stories.known import in_memory
@@ -12,9 +15,6 @@ from tests.support.stories.projects import Projects
 from tests.support.stories.story import ready
 from tests.support.stories.targets import forged_deletion, on_target, passes, set_uid, write
 from tests.support.stories.tenants import reported
-from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, SECRET, Kind
-from workflows.keystone.provision.adoption import KEYSTONE_ID
-from workflows.keystone.provision.edits import ORDERED_NAME
 from workflows.registry import REGISTRY
 
 

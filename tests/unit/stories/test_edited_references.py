@@ -4,6 +4,8 @@ from copy import deepcopy
 
 import pytest
 
+from activities.api.naming import ownership_labels
+from activities.api.verdict import WAIT_SECONDS
 from tests.support.stories import targets
 from tests.support.stories.edge_team import (
     ANN,
@@ -22,8 +24,6 @@ from tests.support.stories.edge_team import (
 from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.tenants import reported
 from tests.support.tenants import prefix
-from workflows.reconcile.naming import ownership_labels
-from workflows.reconcile.verdict import WAIT_SECONDS
 
 EDITS = {
     "role": (ANNS_ROLE, {"role": "reader"}, "Restore spec.role to 'member'."),

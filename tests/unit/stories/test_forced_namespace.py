@@ -6,13 +6,13 @@ import logging
 
 import pytest
 
+from activities.api.kinds import NAMESPACE
+from activities.api.verdict import Outcome
+from activities.keystone.revocation import REVOKES
 from tests.support.stories.tenants import story_test
 from tests.support.world import run
 from worker.cli.cluster import orders
-from worker.cli.doctor.orders import deletions
-from workflows.api.kinds import NAMESPACE
-from workflows.keystone.teardown.revocation import REVOKES
-from workflows.reconcile.verdict import Outcome
+from worker.cli.doctor import orders as deletions
 from workflows.registry import REGISTRY
 
 
@@ -94,11 +94,11 @@ async def test_rejected_status_is_not_retried_and_a_kept_finalizer_is_not_logged
     records = []
     handler = logging.Handler()
     handler.emit = records.append
-    logging.getLogger("activities.orders.activities").addHandler(handler)
+    logging.getLogger("activities.engine.activities").addHandler(handler)
     try:
         await run(story.world.orders.release, await story.world.removal(credential))
     finally:
-        logging.getLogger("activities.orders.activities").removeHandler(handler)
+        logging.getLogger("activities.engine.activities").removeHandler(handler)
     assert ["force-deleted" in record.getMessage() for record in records] == [True]
 
 

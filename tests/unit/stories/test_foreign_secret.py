@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
+from activities.api.kinds import SECRET
+from activities.api.meta import Meta
+from activities.api.order import OrderRef
 from tests.support import clock, world
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.databases import Databases
-from workflows.api.kinds import SECRET
-from workflows.api.meta import Meta
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "name": "team-a", "uid": "n"}

@@ -3,6 +3,8 @@
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import KORC_PROJECT, KORC_USER
+from activities.api.naming import ownership_labels
 from tests.support.stories import targets
 from tests.support.stories.edge_team import (
     ANN,
@@ -19,8 +21,6 @@ from tests.support.stories.edge_team import (
 )
 from tests.support.stories.tenants import reported
 from tests.support.tenants import prefix
-from workflows.api.kinds import KORC_PROJECT, KORC_USER
-from workflows.reconcile.naming import ownership_labels
 from workflows.registry import REGISTRY
 
 

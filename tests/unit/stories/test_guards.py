@@ -5,13 +5,13 @@ from base64 import b64encode
 import pytest
 import yaml
 
+from activities.api.kinds import SECRET
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL, SOMEBODY
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.entries import Entries, endpoints
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
-from workflows.api.kinds import SECRET
 
 entry_test = in_memory(Entries)
 LEFT = "by an earlier order with the same name"

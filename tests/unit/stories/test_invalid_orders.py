@@ -9,6 +9,8 @@ from unittest import mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import CONTROL_PLANE, KORC_ENDPOINT, LEASE
+from activities.api.validation import rules
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.stories import targets
 from tests.support.stories.database_access import connected
@@ -20,8 +22,6 @@ from tests.support.stories.targets import on_target, set_uid, turns, write
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import run
-from workflows.api.kinds import CONTROL_PLANE, KORC_ENDPOINT, LEASE
-from workflows.api.validation import common
 from workflows.registry import REGISTRY
 
 MARKER = "x' marker, '"
@@ -290,7 +290,7 @@ async def test_url_of_an_older_crd_is_valid_only_if_the_endpoint_has_it(story, c
 @in_memory(Vhosts)
 async def test_generation_of_an_older_crd_keeps_working_and_its_deletion_policy(story):
     generation = 20261226120000
-    with mock.patch.object(common, "_HIGHEST_GENERATION", generation):
+    with mock.patch.object(rules, "_HIGHEST_GENERATION", generation):
         ref = await vhost(story, passwordGeneration=generation)
     name = (await story.world.live(ref))["status"]["vhost"]
     await write(story, ref, {"status": None}, "status")
@@ -308,7 +308,7 @@ async def test_generation_of_an_older_crd_keeps_working_and_its_deletion_policy(
 @in_memory(Vhosts)
 async def test_generation_of_an_older_crd_stays_valid_when_the_cluster_is_renamed(story):
     generation = 20261226120000
-    with mock.patch.object(common, "_HIGHEST_GENERATION", generation):
+    with mock.patch.object(rules, "_HIGHEST_GENERATION", generation):
         ref = await vhost(story, passwordGeneration=generation)
     targets.register(story, new=story.world.target).renamed("new", ref.cluster)
     await targets.assign(story, "new")

@@ -9,6 +9,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from activities.api import origin
+from activities.api.kinds import LEASE, NAMESPACE, SECRET
+from activities.api.requests import LAST_RESYNC, RESYNC_REQUESTED
 from activities.clients.errors import ClusterError
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.stories import targets
@@ -22,12 +25,9 @@ from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.vhosts import tags_of
 from tests.support.world import run
-from worker.cli.doctor.orders import leftovers
+from worker.cli.doctor import leftovers
 from worker.cli.output.errors import CommandError
-from worker.cli.restore.namespaces import renew_records
-from workflows.api.kinds import LEASE, NAMESPACE, SECRET
-from workflows.api.requests import LAST_RESYNC, RESYNC_REQUESTED
-from workflows.reconcile import origin
+from worker.cli.restore.restore import renew_records
 from workflows.registry import REGISTRY
 
 RECORD = (origin.NAMESPACE_UID, origin.ORDER_UID, origin.RECORDED_AT)

@@ -7,20 +7,20 @@ from datetime import UTC, datetime
 
 import pytest
 
+from activities.api.controlplane import PAUSED
+from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_USER, LEASE
+from activities.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
 from activities.clients.errors import ClusterError
+from activities.keystone.adoption import is_order_tag
+from activities.lockout.decide import RESTORED_SECONDS
 from tests.support.command_line import given_options
 from tests.support.stories.revoke_command import command, followed, one_pass, recorded, revoked, settle, undone
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import roles_of, story_test
 from tests.support.tenants import prefix
 from tests.support.world import run
-from worker.cli.doctor.orders import lockouts as doctor
+from worker.cli.doctor import orders as doctor
 from worker.cli.output.errors import CommandError
-from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_USER, LEASE
-from workflows.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
-from workflows.keystone.provision.adoption import is_order_tag
-from workflows.lockout.decide import RESTORED_SECONDS
 from workflows.registry import REGISTRY
 
 
@@ -182,7 +182,7 @@ async def test_invented_lockout_in_a_namespace_without_a_plane_counts_only_if_it
         requested=now, phase=LockoutPhase.TAKEN, entered=now
     ).text
     lease = await story.admin.create(LEASE, invented)
-    assert await doctor.checks(story.admin) == []
+    assert await doctor.check_lockouts(story.admin) == []
     assert await followed(story) == 0
     assert await story.admin.get(LEASE, story.tenant, lease["metadata"]["name"]) == lease
 
@@ -339,7 +339,7 @@ def without_projects(cutoffs, orders):
 
 @story_test
 async def test_command_fails_if_the_worker_does_not_know_the_option_for_projects(story, monkeypatch, capsys):
-    monkeypatch.setattr("activities.lockout.passes.product", without_projects)
+    monkeypatch.setattr("activities.lockout.steps.product", without_projects)
     assert await followed(story, disable_projects=True) == 1
     assert "not revoked   KeystoneProject one-project: project one-project" in capsys.readouterr().out
 
@@ -388,7 +388,7 @@ async def test_unresponsive_worker_and_a_failed_lockout_pass_are_reported(story,
         await one_pass(story)
     assert await waiting == 1
     assert "not allowed" in json.loads(capsys.readouterr().out)["lockouts"][0]["trouble"]
-    (check,) = await doctor.checks(story.admin)
+    (check,) = await doctor.check_lockouts(story.admin)
     assert "is not complete" in check.text
 
 
@@ -398,7 +398,7 @@ async def test_doctor_reports_access_as_revoked_only_after_the_first_pass(story,
 
     async def list_and_run_doctor(kind, *args, **options):
         if kind == KORC_USER and not during_the_pass:
-            during_the_pass.extend(await doctor.checks(story.admin))
+            during_the_pass.extend(await doctor.check_lockouts(story.admin))
         return await list_objects(kind, *args, **options)
 
     list_objects = story.admin.list
@@ -410,7 +410,7 @@ async def test_doctor_reports_access_as_revoked_only_after_the_first_pass(story,
     assert check.remedy.endswith("c5c3-orders revoke team-a --plane openstack/cp")
 
     await revoked(story)
-    (check,) = await doctor.checks(story.admin)
+    (check,) = await doctor.check_lockouts(story.admin)
     assert check.text.endswith("the provisioned access is revoked")
 
 

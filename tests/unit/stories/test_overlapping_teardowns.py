@@ -9,9 +9,9 @@ from contextlib import suppress
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_APPLICATION_CREDENTIAL
 from activities.clients import slots
 from tests.support.stories.tenants import reported, roles_of, story_test
-from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_APPLICATION_CREDENTIAL
 
 PARTS = ("project", "user", "role", "credential")
 

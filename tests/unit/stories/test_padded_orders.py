@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from activities.api.kinds import EVENT, KEYSTONE_PROJECT, SECRET
 from tests.support.runner import Runner
 from tests.support.stories import targets
 from tests.support.stories.edge_team import ANN, SHOP, on_edge, team_test
 from tests.support.world import NAMESPACE, run
-from workflows.api.kinds import EVENT, KEYSTONE_PROJECT, SECRET
 
 
 def condition(type_, text="x"):

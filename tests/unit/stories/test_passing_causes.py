@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 
+from activities.api.kinds import KORC_DOMAIN, KORC_REGION, SECRET
 from tests.support import clock
 from tests.support.fakes.keystone import ADMIN_PASSWORD
 from tests.support.fakes.rules import V2_6
@@ -11,7 +12,6 @@ from tests.support.stories.planes import plane_test
 from tests.support.stories.regions import Entry
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import story_test
-from workflows.api.kinds import KORC_DOMAIN, KORC_REGION, SECRET
 
 DAY = 24 * 3600
 

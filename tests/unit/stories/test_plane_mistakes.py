@@ -8,6 +8,10 @@ from random import Random
 
 import pytest
 
+from activities.api.controlplane import parse_plane
+from activities.api.kinds import CONTROL_PLANE
+from activities.api.order import OrderRef
+from activities.api.plane_spec import AssignmentFields
 from tests.support.stories import revoke_command, targets
 from tests.support.stories.database_access import connected
 from tests.support.stories.databases import Databases
@@ -19,11 +23,7 @@ from tests.support.stories.tenants import reported, story_test
 from tests.support.stories.vhosts import Vhosts
 from tests.support.tenants import PROJECT, USER
 from watcher.index.planes import PlaneViews
-from worker.cli.doctor.plane import mistakes
-from workflows.api.controlplane import parse_plane
-from workflows.api.kinds import CONTROL_PLANE
-from workflows.api.plane_spec import AssignmentFields
-from workflows.reconcile.order import OrderRef
+from worker.cli.doctor import assignments
 from workflows.registry import REGISTRY
 
 EDGE = {"name": "edge-1"}
@@ -298,6 +298,6 @@ def test_arbitrary_entries_do_not_change_what_the_watcher_and_doctor_see_of_a_by
     for seed in range(100):
         raw = plane(*arbitrary_entries(Random(seed), "team-a", "team-*"), valid)
         assert not PlaneViews(raw, REGISTRY).changed(before, orders), seed
-        reports = [check.text for check in mistakes.checks(parse_plane(raw))]
+        reports = [check.text for check in assignments.check_mistakes(parse_plane(raw))]
         assert reports, seed
         assert not any("team-c" in text for text in reports), seed

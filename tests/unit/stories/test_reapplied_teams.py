@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.kinds import SECRET
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, roles_of, story_test
-from workflows.api.kinds import SECRET
 
 
 @story_test

@@ -6,12 +6,12 @@ import asyncio
 
 import pytest
 
+from activities.api.kinds import KORC_ENDPOINT, KORC_USER
 from tests.support.fakes.keystone import ADMIN_PASSWORD
 from tests.support.stories.entries import Entries, endpoints
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
-from workflows.api.kinds import KORC_ENDPOINT, KORC_USER
 
 OUTAGES = ("refused connections", "a gateway's 503", "a gateway's 404", "a restart of K-ORC")
 

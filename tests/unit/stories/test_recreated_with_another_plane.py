@@ -4,6 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.controlplane import PAUSED
+from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT
+from activities.api.requests import LAST_RESYNC
+from activities.keystone.projects import RETENTION_RECORD
 from tests.support.stories import targets
 from tests.support.stories.databases import Databases
 from tests.support.stories.edge_team import SHOP, SPECS, team_test
@@ -13,10 +17,6 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, story_test
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import run
-from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT
-from workflows.api.requests import LAST_RESYNC
-from workflows.keystone.projects import RETENTION_RECORD
 from workflows.registry import REGISTRY
 
 

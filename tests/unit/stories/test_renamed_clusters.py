@@ -9,6 +9,10 @@ from unittest import mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.controlplane import PAUSED
+from activities.api.kinds import KORC_ENDPOINT, LEASE
+from activities.api.order import OrderRef
+from activities.api.payloads import LifecycleState, PollInput
 from activities.clients.errors import ClusterError
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.stories import revoke_command
@@ -22,10 +26,6 @@ from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import run, run_attempt
 from worker.cli.output.errors import CommandError
-from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import KORC_ENDPOINT, LEASE
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import LifecycleState, PollInput
 from workflows.registry import REGISTRY
 
 _PAIR = {"userRef": {"name": "user"}, "projectRef": {"name": "project"}}

@@ -2,10 +2,10 @@
 
 import pytest
 
+from activities.api.kinds import KORC_ROLE
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import roles_of, story_test
 from tests.support.tenants import prefix
-from workflows.api.kinds import KORC_ROLE
 
 
 @pytest.mark.parametrize("status", [True, False], ids=["with status", "without status"])

@@ -6,15 +6,14 @@ import asyncio
 
 import pytest
 
+from activities.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, KORC_USER, LEASE, SECRET_STORE
+from activities.api.openbao import TENANT_STORE
+from activities.api.order import OrderRef
+from activities.keystone.findings import FINDING, UNCHECKED
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
-from workflows.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, KORC_USER, LEASE, SECRET_STORE
-from workflows.api.tenant_store import TENANT_STORE
-from workflows.keystone.findings import UNCHECKED
-from workflows.keystone.resync.record import FINDING
-from workflows.reconcile.order import OrderRef
 
 _URL = "https://dns.example"
 

@@ -4,6 +4,10 @@ import re
 
 import pytest
 
+from activities.api.kinds import KORC_ROLE
+from activities.api.order import OrderRef
+from activities.keystone.findings import FINDING
+from activities.keystone.logins.condition import remark_in
 from tests.support.fakes.keystone import INSTALLATION
 from tests.support.stories.leaks import rotate_now
 from tests.support.stories.rotation import KINDS, generation, holder, logs_in, rotate
@@ -11,10 +15,6 @@ from tests.support.stories.snapshots import begun_test
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, reported
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER
-from workflows.api.kinds import KORC_ROLE
-from workflows.keystone.resync.record import FINDING
-from workflows.logins.unreadable import remark_in
-from workflows.reconcile.order import OrderRef
 
 DAY = 24 * 3600
 

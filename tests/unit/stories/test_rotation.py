@@ -4,13 +4,13 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from activities.api.kinds import SECRET
 from activities.clients.errors import ClusterError
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.rotation import KINDS, account, generation, holder, logs_in, rotate
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.tenants import prefix
-from workflows.api.kinds import SECRET
 
 
 async def messages(story, ref):

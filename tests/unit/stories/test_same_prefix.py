@@ -7,8 +7,11 @@ from dataclasses import replace
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import DATABASE, LEASE, VAULT_DYNAMIC_SECRET
+from activities.api.order import OrderRef
+from activities.api.payloads import MOVED, PollInput, StepInput
 from activities.clients.errors import ClusterError
-from activities.projection.errors import StepObsolete
+from activities.engine.errors import StepObsolete
 from tests.support import clock
 from tests.support.fakes.rules import V2_6
 from tests.support.same_prefix import colliding_namespaces
@@ -27,9 +30,6 @@ from tests.support.stories.twins import (
 )
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import retried, run
-from workflows.api.kinds import DATABASE, LEASE, VAULT_DYNAMIC_SECRET
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import MOVED, PollInput, StepInput
 from workflows.registry import REGISTRY
 
 OBSTACLES = {Databases: {"databaseName": "twin"}, Vhosts: {}}

@@ -2,18 +2,18 @@
 
 import pytest
 
+from activities.api.kinds import EXTERNAL_SECRET, SECRET
+from activities.api.payloads import RotationRequest
+from activities.api.requests import ROTATE_NOW
 from activities.clients.errors import ClusterError
+from activities.keystone.logins.passwords import MAYBE_RECORDED
 from tests.support.fakes.keystone import Refused
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.world import run
 from worker.cli.cluster.orders import order_of
-from worker.cli.consumers.replacement import replaced_at
+from worker.cli.consumers import replaced_at
 from worker.cli.explain.remedies import remedy
-from workflows.api.kinds import EXTERNAL_SECRET, SECRET
-from workflows.api.requests import ROTATE_NOW
-from workflows.logins.passwords import MAYBE_RECORDED
-from workflows.reconcile.payloads import RotationRequest
 from workflows.registry import REGISTRY
 
 INSTANCE = "app.kubernetes.io/instance"

@@ -9,9 +9,13 @@ import pytest
 from temporalio import activity
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import LEASE
+from activities.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
+from activities.api.requests import ROTATE_NOW
 from activities.clients.errors import OpenBaoError
-from activities.lockout.passes import _LockoutGuard
-from activities.projection.errors import StepExpired, StepObsolete
+from activities.engine.errors import StepExpired, StepObsolete
+from activities.kinds.mariadbdatabase.delivery import MAY_STAY_OPEN
+from activities.lockout.steps import _LockoutGuard
 from tests.support import clock
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.database_access import connected, credential
@@ -23,10 +27,6 @@ from tests.support.stories.replicas import with_replica
 from tests.support.stories.sample_orders import ORDERS
 from tests.support.stories.story import ready
 from tests.support.world import run, run_attempt
-from workflows.api.kinds import LEASE
-from workflows.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
-from workflows.api.requests import ROTATE_NOW
-from workflows.mariadbdatabase.servers import MAY_STAY_OPEN
 from workflows.registry import REGISTRY
 
 LATENCIES = pytest.mark.parametrize(("openbao", "api_server"), [(0.35, 0), (1.5, 0), (0, 0.35), (0, 1), (0.7, 0.7)])

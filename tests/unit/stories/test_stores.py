@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from activities.api.kinds import PUSH_SECRET, SECRET_STORE
+from activities.api.openbao import TENANT_STORE
+from activities.api.order import OrderRef
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.tenants import CREDENTIAL
-from workflows.api.kinds import PUSH_SECRET, SECRET_STORE
-from workflows.api.tenant_store import TENANT_STORE
-from workflows.reconcile.order import OrderRef
 
 
 async def delete_store(story):

@@ -6,14 +6,14 @@ import json
 
 import pytest
 
+from activities.api.kinds import KORC_ENDPOINT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_SERVICE, KORC_USER, SECRET
+from activities.keystone.revocation import REVOKES
+from activities.kinds.keystoneservice.manifests import role_slug
 from tests.support.stories.entries import Entries
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
-from workflows.api.kinds import KORC_ENDPOINT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_SERVICE, KORC_USER, SECRET
-from workflows.keystone.teardown.revocation import REVOKES
-from workflows.keystoneservice.manifests import role_slug
 
 READER = f"role-{role_slug('reader')}"
 LOGIN = {"secretName": "absent", "cloudName": "a"}

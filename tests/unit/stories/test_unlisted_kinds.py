@@ -7,23 +7,21 @@ from unittest import mock
 
 import pytest
 
+from activities.api import kinds
+from activities.api.lockout import LockoutPhase
+from activities.api.openbao import ENGINE
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
+from activities.keystone.adoption import INTERIM
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.stories.audited import AuditedTenant
 from tests.support.stories.known import in_memory
-from worker.cli.audit.finding import Problem
-from worker.cli.audit.inventory import _RESOURCES
+from worker.cli.audit.inventory import _RESOURCES, Problem
+from worker.cli.doctor import installation, leftovers
 from worker.cli.doctor.check import CheckState
-from worker.cli.doctor.installation import definitions
-from worker.cli.doctor.installation.management import check_crds
-from worker.cli.doctor.orders import leftovers
+from worker.cli.doctor.installation import check_crds
 from worker.cli.output.errors import CommandError
 from worker.cli.revoke.plan import plan_revocation
-from workflows.api import kinds
-from workflows.api.lockout import LockoutPhase
-from workflows.api.openbao import ENGINE
-from workflows.keystone.provision.adoption import INTERIM
 from workflows.registry import REGISTRY
 
 story_test = in_memory(AuditedTenant)
@@ -107,7 +105,7 @@ async def test_audit_takes_no_database_role_for_a_leftover_without_the_generator
 @story_test
 async def test_doctor_names_the_kind_and_checks_the_others(story):
     # The fake API server has no OpenAPI schemas.
-    with unlistable(kinds.BROKER_PERMISSION), mock.patch.object(definitions, "outdated_crd_warnings", return_value=[]):
+    with unlistable(kinds.BROKER_PERMISSION), mock.patch.object(installation, "outdated_crd_warnings", return_value=[]):
         checks = await check_crds("management", story.admin, REGISTRY.child_kinds, "c5c3-system")
         (incomplete,) = await leftovers.check_orphaned_children(story.world.clusters, REGISTRY)
     (failure,) = (check for check in checks if check.state is CheckState.FAIL)

@@ -4,12 +4,12 @@ import logging
 
 import pytest
 
+from activities.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, SECRET
+from activities.api.order import OrderRef
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, roles_of, story_test
 from tests.support.tenants import ROLE, prefix
-from workflows.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, SECRET
-from workflows.reconcile.order import OrderRef
 
 PAIR = {"userRef": {"name": "one-user"}, "projectRef": {"name": "one-project"}}
 

@@ -6,13 +6,13 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from activities.api.kinds import EXTERNAL_SECRET
 from tests.support import clock
 from tests.support.fakes.rules import VERSIONS
 from tests.support.stories.databases import Databases
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.stories.year import Year
-from workflows.api.kinds import EXTERNAL_SECRET
 
 DAY = timedelta(days=1)
 SEEDS = pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.prove) for seed in range(1, 6))])

@@ -10,8 +10,12 @@ from contextlib import contextmanager
 
 import pytest
 
+from activities.api import lockout
+from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, SECRET
+from activities.api.validation.on_targets import SPECS
+from activities.api.validation.order import validate_order
 from activities.clients.kube import connection
-from activities.clients.kube.documents import MIB
+from activities.clients.kube.bodies import MIB
 from tests.support import clock
 from tests.support.fakes.misbehaving_apiserver import by_request, misbehaving, one_byte_a_second, paging
 from tests.support.fakes.scripted_apiserver import client
@@ -21,14 +25,10 @@ from tests.support.watcher.objects import Recorder, order, plane, ref, secret
 from tests.support.watcher.running import running
 from watcher.events import handler
 from watcher.index import capacity
-from watcher.informer.stream import Stream
+from watcher.informer import Stream
 from watcher.queue import workqueue
 from watcher.queue.lockouts import LockoutListener
 from watcher.queue.workqueue import WorkQueue
-from workflows.api import lockout
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, SECRET
-from workflows.api.orders.on_targets import SPECS
-from workflows.api.validation.order import validate_order
 
 LIMIT = MIB // 4
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
+from activities.keystone.logins.passwords import GENERATION
 from tests.support.watcher.objects import Object, child, order, part, plane, ready, secret, service, with_condition
 from watcher import changes
-from workflows.logins.passwords import GENERATION
 
 FACTS: dict[str, Callable[[Object], object]] = {
     "order": changes.order_facts,

@@ -14,6 +14,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from aiohttp import web
 
+from activities.api.kinds import Kind
+from activities.api.order import OrderRef
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import refusal, saying, serving, silent
 from tests.support.waiting import until
@@ -32,12 +34,10 @@ from tests.support.watcher.objects import (
 )
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.events.sources import sources_of
+from watcher.events.mapping import sources_of
 from watcher.health import Health
 from watcher.queue import recovery
 from watcher.queue.signals import SignalNotAccepted
-from workflows.api.kinds import Kind
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 
@@ -378,8 +378,8 @@ async def test_orders_are_signalled_again_if_a_child_kind_can_be_listed_only_aft
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An order may have become Ready and lost its project meanwhile, which no list would show."""
-    monkeypatch.setattr("watcher.queue.startup_signals.HELD_SECONDS", 0.1)
-    monkeypatch.setattr("watcher.queue.startup_signals.COMPARED_SECONDS", 0.3)
+    monkeypatch.setattr("watcher.queue.startup.HELD_SECONDS", 0.1)
+    monkeypatch.setattr("watcher.queue.startup.COMPARED_SECONDS", 0.3)
     rig.server.objects = [ready(order("served"))]
     projects = rig.server.of("projects")
     projects.always = lambda: web.Response(status=503)

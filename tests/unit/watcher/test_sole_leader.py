@@ -12,16 +12,16 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from activities.api.times import micro_time
 from tests import ROOT
 from tests.support import clock
 from tests.support.watcher.leases import Leases
 from watcher.leader import NAME, Leader
-from watcher.standalone import lease, pod
+from watcher.standalone import lease
 from watcher.standalone.lease import SoleLeader
 from worker.runtime.installation import EXTERNAL, RUN, Installation
 from worker.runtime.startup import CannotStart
 from worker.settings import LONGEST_STEP_SECONDS
-from workflows.reconcile.times import micro_time
 
 SYSTEM = "c5c3-system"
 
@@ -152,24 +152,24 @@ async def test_pod_waits_only_for_the_short_lease_of_a_crashed_workstation_proce
 async def test_only_a_process_with_the_holders_pod_uid_takes_the_lease_at_once(holders_uid, uid, waits) -> None:
     """All these identities have the same host name."""
     leases = Leases()
-    crashed = await acquire(run_in_pod(leases, pod.new_identity(holders_uid)))
-    waited = await acquire(run_in_pod(leases, pod.new_identity(uid))) - crashed
+    crashed = await acquire(run_in_pod(leases, lease.new_identity(holders_uid)))
+    waited = await acquire(run_in_pod(leases, lease.new_identity(uid))) - crashed
     assert waited > 90 if waits else waited < 1
     assert leases.lease["spec"]["leaseTransitions"] == 2
 
 
 def test_only_the_first_process_in_a_pod_gets_its_uid(monkeypatch) -> None:
     uid = str(uuid.uuid4())
-    monkeypatch.setenv(pod.UID_VARIABLE, uid)
-    assert [pod.claim_uid(), pod.claim_uid()] == [uid, ""]
+    monkeypatch.setenv(lease.UID_VARIABLE, uid)
+    assert [lease.claim_uid(), lease.claim_uid()] == [uid, ""]
 
 
 def test_pod_uid_is_free_again_once_its_process_has_exited(monkeypatch) -> None:
     uid = str(uuid.uuid4())
-    monkeypatch.setenv(pod.UID_VARIABLE, uid)
+    monkeypatch.setenv(lease.UID_VARIABLE, uid)
     script = "from watcher.standalone import pod; assert pod.claim_uid()"
     subprocess.run([sys.executable, "-c", script], cwd=ROOT, check=True)
-    assert pod.claim_uid() == uid
+    assert lease.claim_uid() == uid
 
 
 @clock.virtual

@@ -9,14 +9,14 @@ from typing import Any
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
+from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
+from activities.api.order import OrderRef
 from tests.support.expiry import DAY, HOUR, SECOND, credential
 from tests.support.pages import documented_reasons
 from tests.support.telemetry import Told
 from tests.support.watcher.handlers import FINALIZER, House
 from tests.support.watcher.objects import Object, child, order, ref
 from watcher.index.statistics import NOT_OBSERVED, OTHER, OrderStatistics, reasons_of
-from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY, with_planes
 
 KIND = "KeystoneProject"

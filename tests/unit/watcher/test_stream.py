@@ -12,6 +12,7 @@ from contextlib import asynccontextmanager
 import pytest
 from aiohttp import web
 
+from activities.api.kinds import KEYSTONE_PROJECT, SECRET
 from activities.clients.kube.cluster import Cluster
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import (
@@ -27,8 +28,7 @@ from tests.support.fakes.scripted_apiserver import (
 )
 from tests.support.waiting import until
 from tests.support.watcher.objects import Object, order
-from watcher.informer.stream import Stream, StreamTimings
-from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
+from watcher.informer import Stream, StreamTimings
 
 QUICK = StreamTimings(
     idle_timeout=0.5, stable_after=0.3, watch_timeout=30, first_pause=0.05, longest_pause=0.2, unserved_pause=0.3

@@ -14,7 +14,7 @@ from tests.support.watcher.objects import order, ready, ref, with_condition
 from tests.support.watcher.running import running
 from watcher import checks as watcher_checks
 from watcher.health import Health
-from watcher.queue import startup_signals
+from watcher.queue import startup
 from watcher.settings import WatcherSettings
 from worker import checks as worker_checks
 from worker.settings import WorkerSettings
@@ -29,8 +29,8 @@ def break_kind(rig: Rig, plural: str = "permissions") -> None:
 
 @pytest.fixture(autouse=True)
 def short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(startup_signals, "HELD_SECONDS", 1)
-    monkeypatch.setattr(startup_signals, "COMPARED_SECONDS", 6)
+    monkeypatch.setattr(startup, "HELD_SECONDS", 1)
+    monkeypatch.setattr(startup, "COMPARED_SECONDS", 6)
 
 
 @pytest.mark.parametrize(("plural", "kind"), [("permissions", "Permission"), ("projects", "Project")])

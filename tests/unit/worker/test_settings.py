@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from activities.api.payloads import START_TO_CLOSE
 from tests import ROOT
 from tests.support.encodings import SAVED
 from watcher import __main__ as watcher
@@ -20,7 +21,6 @@ from worker import __main__ as worker
 from worker.encryption import read_keys
 from worker.runtime.release import version
 from worker.settings import LONGEST_STEP_SECONDS, WATCHER_ONLY, BadSettings, ConnectionSettings, WorkerSettings, load
-from workflows.reconcile.payloads import START_TO_CLOSE
 
 
 @pytest.fixture(autouse=True)

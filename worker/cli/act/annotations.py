@@ -1,7 +1,7 @@
 """Writes a request on an order, and follows the order's status until the command has its result.
 
 Every request includes a new value of `RESYNC_REQUESTED`. Its record in the status shows that a worker has read the
-request. `workflows.api.requests` explains why a request may be written again.
+request. `activities.api.requests` explains why a request may be written again.
 """
 
 from __future__ import annotations
@@ -13,17 +13,16 @@ from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
 from typing import Self
 
+from activities.api.controlplane import is_paused
+from activities.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE
+from activities.api.order import OrderRef
+from activities.api.requests import LAST_RESYNC, RESYNC_REQUESTED
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli.cluster import lookup, orders
+from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, is_forbidden
-from worker.cli.cluster.orders import Order
-from worker.cli.cluster.validation import validated_body
+from worker.cli.cluster.orders import Order, validated_body
 from worker.cli.output.errors import CommandError, print_stderr
-from workflows.api.controlplane import is_paused
-from workflows.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE
-from workflows.api.requests import LAST_RESYNC, RESYNC_REQUESTED
-from workflows.reconcile.order import OrderRef
 
 ATTEMPTS = 10
 _QUIET_SECONDS = 3.0
@@ -48,8 +47,8 @@ class SelectedOrder:
     @classmethod
     async def read(cls, clients: CliClients, ref: OrderRef) -> Self:
         """Reads the order. Raises CommandError if it does not exist."""
-        cluster = await lookup.home(clients, ref)
-        return cls(clients, cluster, ref, await lookup.require_order(clients, cluster, ref))
+        cluster = await orders.home(clients, ref)
+        return cls(clients, cluster, ref, await orders.require_order(clients, cluster, ref))
 
     @property
     def order(self) -> Order:

@@ -10,24 +10,23 @@ from collections import defaultdict
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
+from activities.api import origin
+from activities.api.meta import Model
+from activities.api.order import OrderRef
+from activities.api.origin import NamespaceIdentity
 from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import UnregisteredCluster
-from activities.orders.cluster_names import ClusterNames
+from activities.engine.cluster_names import ClusterNames
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, describe_error
-from worker.cli.cluster.origins import Record, plane_namespaces, read_records
-from worker.cli.cluster.reads import in_batches
+from worker.cli.cluster.reads import Record, in_batches, plane_namespaces, read_records
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
 from worker.cli.output.names import qualified_namespace
-from workflows.api.meta import Model
-from workflows.reconcile import origin
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.origin import NamespaceIdentity
 
 
 class HandOverResult(Model):

@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
+from activities.api.controlplane import PAUSED, is_paused
+from activities.api.kinds import CONTROL_PLANE
+from activities.api.meta import Model
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
 from worker.cli.arguments import OrderName
@@ -12,10 +16,6 @@ from worker.cli.cluster.clients import CliClients
 from worker.cli.cluster.rotations import describe_expiry, expiry_of_order
 from worker.cli.output import show
 from worker.cli.output.errors import print_stderr
-from workflows.api.controlplane import PAUSED, is_paused
-from workflows.api.kinds import CONTROL_PLANE
-from workflows.api.meta import Model
-from workflows.reconcile.order import OrderRef
 
 
 class PauseResult(Model):

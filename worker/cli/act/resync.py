@@ -8,22 +8,22 @@ from contextlib import suppress
 
 from rich.console import Console
 
+from activities.api.client import Described
+from activities.api.conditions import READY
+from activities.api.meta import Model, find_condition
+from activities.api.order import OrderRef
+from activities.api.requests import LAST_RESYNC
+from activities.api.verdict import Verdict
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig
+from activities.keystone import findings
 from worker.cli.act import fallback
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder, timeout_with_progress
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
-from workflows.api.meta import Model, find_condition
-from workflows.api.requests import LAST_RESYNC
-from workflows.keystone import findings
-from workflows.reconcile.conditions import READY
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.verdict import Verdict
-from workflows.run.results import Described
-from workflows.run.schedule import ReconcileResult
+from workflows.schedule import ReconcileResult
 
 _DETAIL_SECONDS = 2.0
 _POLL_SECONDS = 1.0

@@ -8,12 +8,12 @@ from typing import Any, TypeVar
 from temporalio.client import Client, WorkflowUpdateFailedError, WorkflowUpdateRPCTimeoutOrCancelledError
 from temporalio.service import RPCError, RPCStatusCode
 
+from activities.api.order import RESYNC, OrderRef
 from worker.cli.act.annotations import timeout_with_progress
 from worker.cli.cluster.clients import CliClients
 from worker.cli.cluster.orders import age
 from worker.cli.explain import runs
 from worker.cli.output.errors import CommandError
-from workflows.reconcile.order import RESYNC, OrderRef
 
 Response = TypeVar("Response")
 

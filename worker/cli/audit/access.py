@@ -5,17 +5,15 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from worker.cli.audit.finding import AuditFinding, Problem
-from worker.cli.audit.inventory import Inventory, OwnedChild
+from activities.api import kinds
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import Kind
+from activities.api.rotation import application_credential_of
+from activities.keystone import adoption, korc
+from activities.keystone.messages import delete_credential
+from worker.cli.audit.inventory import AuditFinding, Inventory, OwnedChild, Problem
 from worker.cli.audit.keystone_state import CredentialState, Grant, KeystoneState
 from worker.cli.keystone import login
-from workflows.api import kinds
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import Kind
-from workflows.api.rotation import application_credential_of
-from workflows.keystone import korc
-from workflows.keystone.curl import delete_credential
-from workflows.keystone.provision import adoption
 
 Ids = Mapping[tuple[Kind, str], str]
 """The Keystone ids of children, by kind and name."""
@@ -177,7 +175,7 @@ def _conflicting_inherited_grants(
 ) -> dict[Grant, OwnedChild]:
     """Returns the inherited grants that have the role, actor and project of an ordered one, each with that child.
 
-    K-ORC mistakes such a grant for the ordered one. See `workflows.keystone.teardown.inherited_role`.
+    K-ORC mistakes such a grant for the ordered one. See `activities.keystone.korc`.
     """
     # Include children that are being deleted, because an inherited grant blocks their deletion.
     children = [owned for owned in inventory.children if owned.order and owned.order.control_plane == plane.key]

@@ -1,7 +1,4 @@
-"""Runs the comparisons, and prints the report.
-
-Orders change during an audit. So a comparison with a finding is repeated, and only what both passes find counts.
-"""
+"""`c5c3-orders audit`: runs the comparisons, and prints the report."""
 
 from __future__ import annotations
 
@@ -15,25 +12,106 @@ from pathlib import Path
 
 from rich.console import Console
 
+from activities.api import gates, probed_login
+from activities.api.controlplane import ControlPlane
+from activities.api.declaration import DeclaredKinds
+from activities.api.kinds import CONTROL_PLANE, KORC_GROUP
 from activities.clients.kube.clusters import Clusters
-from worker.cli.audit import compare, connections, imports, keystone, openbao, resync
-from worker.cli.audit.finding import AuditFinding, AuditReport, ComparisonResult, Problem, not_checked
-from worker.cli.audit.inventory import Inventory, read_inventory
+from activities.keystone.findings import reports_finding
+from activities.keystone.logins import login
+from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
+from worker.cli.audit import compare, connections, keystone, openbao
+from worker.cli.audit.inventory import (
+    AuditFinding,
+    AuditReport,
+    ComparisonResult,
+    Inventory,
+    Problem,
+    not_checked,
+    read_inventory,
+)
 from worker.cli.audit.keystone_state import AcceptedAccess
 from worker.cli.cluster.clients import CliClients, describe_error
-from worker.cli.cluster.reads import InvalidPlane
+from worker.cli.cluster.orders import Order
+from worker.cli.cluster.reads import InvalidPlane, in_batches
+from worker.cli.doctor import leftovers
+from worker.cli.doctor import orders as edited
 from worker.cli.doctor.check import CheckState
-from worker.cli.doctor.orders import edited, leftovers
 from worker.cli.keystone import config, stored_credential
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
 from worker.cli.output.names import join_truncated
-from workflows.api import probed_login
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE, KORC_GROUP
-from workflows.declaration.kind import DeclaredKinds
-from workflows.reconcile import gates
+
+# -- resync ------------------------------------------------------------------------------------------------------------
+# `audit --resync`: brings the findings into the orders' status.
+#
+# The audit only annotates an order. The order then asks Keystone by itself, and reports what it finds.
+
+
+def orders_to_resync(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collection[str]) -> list[Order]:
+    """Returns the orders whose status a resync would bring up to date.
+
+    Those are the orders with a finding that they can detect themselves, and those that still report an earlier one.
+
+    A plane is never among them, because its resync would retry a refused login. Neither is an order whose user's
+    login was refused, because an hourly audit could then keep that user locked out.
+
+    planes  NAMESPACE/NAME of the planes whose Keystone was read without an error
+    """
+    with_finding = {finding.order for finding in findings if finding.confirmable}
+    unread_clusters = {failure.cluster for failure in inventory.failed_lists}
+    orders = []
+    for order in inventory.orders:
+        if order.control_plane not in planes or order.cluster in unread_clusters:
+            continue
+        if order.deleting or inventory.lockout_of(order):
+            # Skip deleted and revoked orders, because their resync would not check Keystone.
+            continue
+        if login.is_reported(order.status):
+            continue
+        if order.ref.workflow_id in with_finding or reports_finding(order.status):
+            orders.append(order)
+    return orders
+
+
+async def request(clients: CliClients, orders: Sequence[Order]) -> tuple[list[str], list[str]]:
+    """Asks for resyncs without waiting. Returns the workflow ids of those orders, and an error for each failure."""
+    requested = []
+    errors = []
+
+    async def request_one(order: Order) -> None:
+        workflow_id = order.ref.workflow_id
+        try:
+            if await _annotate(clients, order):
+                requested.append(workflow_id)
+        except Exception as error:
+            errors.append(f"{workflow_id}: failed to request a resync: {describe_error(error)}")
+
+    await in_batches(map(request_one, orders))
+    return sorted(requested), sorted(errors)
+
+
+async def _annotate(clients: CliClients, order: Order) -> bool:
+    """Asks for a resync of the order. Returns False if it was deleted or replaced meanwhile."""
+    ref = order.ref
+    cluster = await (await clients.clusters()).get(ref.cluster)
+    raw = await cluster.get(clients.registry[ref.kind].resource, ref.namespace, ref.name)
+    if raw is None or raw["metadata"]["uid"] != order.uid:
+        return False
+    selected_order = SelectedOrder(clients, cluster, ref, raw)
+    for _ in range(ATTEMPTS):
+        if await selected_order.request({}):
+            return True
+        if selected_order.gone:
+            return False
+    raise selected_order.keeps_changing()
+
+
+# -- the command -------------------------------------------------------------------------------------------------------
+# Runs the comparisons, and prints the report.
+#
+# Orders change during an audit. So a comparison with a finding is repeated, and only what both passes find counts.
 
 CONFIRM_SECONDS = 5.0
 """The pause between the two passes."""
@@ -108,7 +186,7 @@ async def run_audit(
     resynced: list[str] = []
     if with_resync:
         read_whole = {key for key, result in results.items() if not result.errors}
-        resynced, failures = await resync.request(clients, resync.orders_to_resync(inventory, findings, read_whole))
+        resynced, failures = await request(clients, orders_to_resync(inventory, findings, read_whole))
         errors += failures
     return AuditReport(
         clean=not (findings or errors),
@@ -314,7 +392,7 @@ def _find_orders_without_children(
     with_children = {
         owned.order.ref
         for owned in inventory.children
-        if owned.order and owned.child.kind.group == KORC_GROUP and not imports.grants_nothing(owned)
+        if owned.order and owned.child.kind.group == KORC_GROUP and not compare.grants_nothing(owned)
     }
     for order in inventory.orders:
         if order.ref in with_children or order.control_plane not in keys or not inventory.is_serving(order):

@@ -1,8 +1,4 @@
-"""Compares one plane's children with what its Keystone holds. `access` and `imports` compare the rest.
-
-Only the orders' own resources count, with projects that have our tag, resources with an interim name, and services of
-an ordered type. Everything else in a shared Keystone is foreign.
-"""
+"""Compares one ControlPlane's children with its Keystone."""
 
 from __future__ import annotations
 
@@ -11,21 +7,133 @@ from shlex import quote
 
 from os_service_types import ServiceTypes
 
-from worker.cli.audit import access, imports, unread
-from worker.cli.audit.finding import AuditFinding, Problem
-from worker.cli.audit.inventory import Inventory, OwnedChild
+from activities.api import kinds
+from activities.api.children import command_to_recreate
+from activities.api.controlplane import PLANE_TYPES, ControlPlane
+from activities.api.lockout import Lockout
+from activities.api.naming import keystone_name_key
+from activities.keystone import adoption, korc, messages
+from activities.keystone import findings as keystone_findings
+from activities.keystone.cutoffs import is_created_by_order
+from activities.keystone.projects import allowed_existing_projects
+from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
+from activities.kinds.keystoneservice.spec import KeystoneServiceSpec
+from activities.kinds.registry import ORDER_KINDS
+from worker.cli.audit import access, unread
+from worker.cli.audit.inventory import AuditFinding, Inventory, OwnedChild, Problem
 from worker.cli.audit.keystone_state import NOUNS, AcceptedAccess, KeystoneState, ResourcesToRead
 from worker.cli.keystone.lists import Row
-from workflows.api import kinds
-from workflows.api.controlplane import PLANE_TYPES, ControlPlane
-from workflows.api.lockout import Lockout
-from workflows.api.orders.keystoneservice import KeystoneServiceSpec
-from workflows.children.state import command_to_recreate
-from workflows.keystone import korc, recreate
-from workflows.keystone.provision import adoption
-from workflows.keystone.resync import messages, record
-from workflows.lockout.projects import is_created_by_order
-from workflows.reconcile.naming import keystone_name_key
+
+# -- imports -----------------------------------------------------------------------------------------------------------
+# Compares what orders use and do not make: existing projects, roles, groups and domains.
+#
+# A plane consents to names, and K-ORC keeps the id that it has once found. After a rename, an order would therefore go
+# on with a role, group or project that the plane does not list.
+
+BY_NAME = {kinds.KORC_ROLE: "role", kinds.KORC_KEYSTONE_GROUP: "group", kinds.KORC_DOMAIN: "domain"}
+"""The kinds of children that search for a name, each with its resource type."""
+
+
+def projects(children: Sequence[OwnedChild]) -> Iterator[OwnedChild]:
+    """Yields the imports of the existing projects that KeystoneProjects and KeystoneServices use."""
+    for owned in children:
+        child = owned.child
+        if child.kind != kinds.KORC_PROJECT or not child.spec.get("import") or not child.status.id:
+            continue
+        prefix = ORDER_KINDS[owned.ref.kind].marks(owned.ref, "").prefix
+        # Match the exact name to exclude the order's probes, which also import projects.
+        if child.metadata.name == f"{prefix}project":
+            yield owned
+
+
+def is_existing_project(owned: OwnedChild) -> bool:
+    """True for a child by which a KeystoneProject uses an existing project."""
+    return owned.ref.kind == kinds.KEYSTONE_PROJECT.kind and bool(owned.child.spec.get("import"))
+
+
+def grants_nothing(owned: OwnedChild) -> bool:
+    """True for the import of a role, group or domain, and for that of the service in a credential's access rule."""
+    if owned.child.kind == kinds.KORC_SERVICE:
+        return owned.ref.kind == kinds.KEYSTONE_APPLICATION_CREDENTIAL.kind
+    return owned.child.kind in BY_NAME
+
+
+def imports_by_name(children: Sequence[OwnedChild]) -> Iterator[tuple[str, OwnedChild]]:
+    """Yields each import of a role, group or domain that has found its name, with the resource type."""
+    for owned in children:
+        if is_existing_project(owned):
+            # Skip the imports for an existing project, because `moved_project` checks whether its domain was renamed.
+            continue
+        if owned.child.kind in BY_NAME and owned.child.status.id and korc.import_filter(owned.child).get("name"):
+            yield BY_NAME[owned.child.kind], owned
+
+
+def find_renamed(children: Sequence[OwnedChild], state: KeystoneState) -> Iterator[AuditFinding]:
+    """Reports each role, group and domain that no longer has the name by which an order has found it."""
+    for resource_type, owned in imports_by_name(children):
+        id_ = owned.child.status.id
+        ordered = korc.import_filter(owned.child)["name"]
+        actual = state.names.get((resource_type, id_))
+        # Skip a deleted resource (`actual` is None), because the audit reports it as a missing grant.
+        if actual is None or _is_same_name(actual, ordered):
+            continue
+        text = f"{resource_type} {ordered!r} ({id_}) was renamed to {actual!r}"
+        undo = f"openstack {resource_type} set --name={quote(ordered)} {id_}"
+        remedy = f"If that is intended, {_advice_to_accept_rename(resource_type, owned)}. Otherwise: {undo}"
+        yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)
+
+
+def _advice_to_accept_rename(resource_type: str, owned: OwnedChild) -> str:
+    order_again = "delete the order, and create it again with the new name"
+    if owned.ref.kind != kinds.KEYSTONE_SERVICE.kind:
+        return order_again
+    if resource_type == "role":
+        return "change the role's name in spec.account.roles"
+    return f"{order_again}. This deletes its user, its catalog entry, and its project if the order created it"
+
+
+def moved_project(plane: ControlPlane, owned: OwnedChild, row: Row, state: KeystoneState) -> Iterator[AuditFinding]:
+    """Reports an existing project whose name, or whose domain's name, differs from its plane's or its order's."""
+    if owned.order is None:
+        return
+    spec = KeystoneProjectSpec.model_validate(owned.order.spec)
+    ordered = (spec.effective_name(owned.ref.name), spec.effective_domain(plane.admin_domain))
+    entries = [entry for entry in allowed_existing_projects(plane, owned.order.ref) if entry.id == row["id"]]
+    # If the domain could not be read, assume that it is unchanged. The audit has already recorded that error.
+    actual_domain = state.names.get(("domain", row["domain_id"]))
+
+    def is_current(name: str, domain: str) -> bool:
+        return _is_same_name(row["name"], name) and _is_same_name(actual_domain or domain, domain)
+
+    remedy = "To accept the new name, see docs/how-to/existing-projects.md#accept-a-rename"
+    if entries and not any(is_current(entry.name, entry.domain_name) for entry in entries):
+        # Suggest only a name from the ControlPlane, because a tenant can edit the order on a target cluster.
+        name, domain = entries[0].name, entries[0].domain_name
+        if not _is_same_name(row["name"], name):
+            remedy += f". Otherwise: openstack project set --name={quote(name)} {row['id']}"
+        else:
+            remedy += f". Otherwise: openstack domain set --name={quote(domain)} {row['domain_id']}"
+    elif not is_current(*ordered):
+        name, domain = ordered
+        remedy += f". If the order was edited instead: c5c3-orders explain {owned.order.ref.workflow_id}"
+    else:
+        return
+    text = (
+        f"project {name!r} of domain {domain!r} ({row['id']}) is now {row['name']!r} of domain"
+        f" {actual_domain or domain!r}"
+    )
+    yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)
+
+
+def _is_same_name(name: str, other: str) -> bool:
+    return keystone_name_key(name) == keystone_name_key(other)
+
+
+# -- children ----------------------------------------------------------------------------------------------------------
+# Compares one plane's children with what its Keystone holds. `access` and `imports` compare the rest.
+#
+# Only the orders' own resources count, with projects that have our tag, resources with an interim name, and services of
+# an ordered type. Everything else in a shared Keystone is foreign.
 
 _NOUN_OF = {
     kinds.KORC_PROJECT: "project",
@@ -68,14 +176,12 @@ def resources_to_read(
     if suspects is not None:
         users &= access.users_of([owned for owned in children if owned.ref.workflow_id in suspects], children)
     ids = {resource_type: set(by_id) for resource_type, by_id in own_resources.items()}
-    imported = {owned.child.status.id for owned in imports.projects(children)}
+    imported = {owned.child.status.id for owned in projects(children)}
     ids["project"] |= imported
     return ResourcesToRead(
         ids=ids,
         imported_project_ids=imported - own_resources["project"].keys(),
-        found_by_name={
-            (resource_type, owned.child.status.id) for resource_type, owned in imports.imports_by_name(children)
-        },
+        found_by_name={(resource_type, owned.child.status.id) for resource_type, owned in imports_by_name(children)},
         grants=access.ordered_grants(inventory.children),
         users=users,
         credential_ids=access.credential_ids(children),
@@ -96,7 +202,7 @@ def findings(
     needed_children = [
         (resource_type, owned) for resource_type, by_id in own_resources.items() for owned in by_id.values()
     ]
-    needed_children += [("project", owned) for owned in imports.projects(children)]
+    needed_children += [("project", owned) for owned in projects(children)]
     caution = _ELSEWHERE if _lacks_everything(needed_children, state) else ""
     gone = [
         (resource_type, owned)
@@ -112,11 +218,11 @@ def findings(
         if row is None:
             continue
         yield from _check_enabled_state(resource_type, owned, row, plane, inventory)
-        if imports.is_existing_project(owned):
-            yield from imports.moved_project(plane, owned, row, state)
+        if is_existing_project(owned):
+            yield from moved_project(plane, owned, row, state)
         else:
             yield from _check_changed_fields(resource_type, owned, row)
-    yield from imports.find_renamed(children, state)
+    yield from find_renamed(children, state)
     yield from access.findings(plane, inventory, own_resources, state)
     if inventory.has_all(kinds.KORC_ENDPOINT):
         yield from _check_endpoints(plane, own_resources, all_resources, state)
@@ -160,13 +266,13 @@ def _service_spec(owned: OwnedChild) -> KeystoneServiceSpec | None:
 
 def _advice_to_recreate(owned: OwnedChild, *, project_is_gone: bool) -> str:
     if spec := _service_spec(owned):
-        return recreate.resource_instructions(spec, owned.child, project_is_gone=project_is_gone)
+        return messages.resource_instructions(spec, owned.child, project_is_gone=project_is_gone)
     return _ORDER_AGAIN
 
 
 def _advice_to_unregister(service: OwnedChild) -> str:
     if spec := _service_spec(service):
-        return recreate.catalog_removal_instruction(spec, service.ref.workflow_id)
+        return messages.catalog_removal_instruction(spec, service.ref.workflow_id)
     return f"delete {service.ref.workflow_id}"
 
 
@@ -174,7 +280,7 @@ def _report_missing(
     resource_type: str, owned: OwnedChild, state: KeystoneState, if_missing: str
 ) -> Iterator[AuditFinding]:
     text = f"{_describe_resource(resource_type, owned)} is not in Keystone"
-    if imports.is_existing_project(owned):
+    if is_existing_project(owned):
         if_missing += " If you recreate the project, it gets a new ID, so allow it again in the ControlPlane."
     if resource_type != "endpoint":
         yield owned.finding(Problem.MISSING, text, if_missing, confirmable=True)
@@ -217,13 +323,13 @@ def _check_changed_fields(resource_type: str, owned: OwnedChild, row: Row) -> It
     if not korc.is_up_to_date(owned.child):
         # Skip the comparison while K-ORC is still applying a change, because the order's status already shows that.
         return
-    expected = record.expected_values(owned.child, region="")
+    expected = keystone_findings.expected_values(owned.child, region="")
     # Ignore the region here, because `_check_endpoints` checks it.
     expected.pop("region", None)
     for field, value in expected.items():
         actual = row.get(_KEYSTONE_FIELDS.get(field, field))
         if str(actual or "").strip() != value.strip():
-            option = messages.OPTIONS.get(field, field)
+            option = keystone_findings.OPTIONS.get(field, field)
             text = f"{_describe_resource(resource_type, owned)} now has the {option} {actual!r}"
             remedy = f"openstack {resource_type} set --{option}={quote(value)} {owned.child.status.id}"
             problem = Problem.RENAMED if field == "name" else Problem.CHANGED
@@ -310,7 +416,7 @@ def _projects_without_order(
     inventory: Inventory, all_resources: Resources, state: KeystoneState
 ) -> Iterator[AuditFinding]:
     """Yields a note for each project with an order's tag that no order manages or imports. It may be retained."""
-    used = all_resources["project"].keys() | {owned.child.status.id for owned in imports.projects(inventory.children)}
+    used = all_resources["project"].keys() | {owned.child.status.id for owned in projects(inventory.children)}
     for id_, row in state.rows["project"].items():
         tags = [tag for tag in row.get("tags") or () if adoption.is_order_tag(tag)]
         if not tags or id_ in used:

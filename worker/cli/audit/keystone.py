@@ -15,6 +15,7 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import TypeVar
 
+from activities.api.naming import keystone_name_key
 from worker.cli.audit.keystone_state import (
     CREDENTIALS,
     NOUNS,
@@ -28,7 +29,6 @@ from worker.cli.keystone import login
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError, ListTruncated, Row, for_each
 from worker.cli.output.errors import CommandError
-from workflows.reconcile.naming import keystone_name_key
 
 T = TypeVar("T")
 

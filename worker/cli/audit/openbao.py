@@ -19,19 +19,18 @@ import hvac
 from hvac.exceptions import Forbidden, InternalServerError, InvalidRequest, VaultError
 from requests import RequestException
 
+from activities.api.children import command_to_recreate
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import CLUSTER_SECRET_STORE, MARIADB_DATABASE, PUSH_SECRET, STORE_KINDS, VAULT_DYNAMIC_SECRET
+from activities.api.openbao import ENGINE
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
-from worker.cli.audit.finding import AuditFinding, ComparisonResult, Problem, not_checked
-from worker.cli.audit.inventory import Inventory
+from activities.kinds.registry import ORDER_KINDS
+from worker.cli.audit.inventory import AuditFinding, ComparisonResult, Inventory, Problem, not_checked
 from worker.cli.cluster.orders import Order
 from worker.cli.keystone.lists import for_each
 from worker.cli.output.errors import CommandError
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CLUSTER_SECRET_STORE, MARIADB_DATABASE, PUSH_SECRET, STORE_KINDS, VAULT_DYNAMIC_SECRET
-from workflows.api.openbao import ENGINE
-from workflows.children.state import command_to_recreate
-from workflows.declared import ORDER_KINDS
-from workflows.reconcile.order import OrderRef
 
 _IF_OURS = "Unless it belongs to another management cluster"
 _CHECK_POLICY = (

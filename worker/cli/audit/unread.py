@@ -6,12 +6,11 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from urllib.parse import quote
 
+from activities.keystone.messages import delete_credential
 from worker.cli.audit import access
-from worker.cli.audit.finding import AuditFinding, Problem, not_checked
-from worker.cli.audit.inventory import OwnedChild
+from worker.cli.audit.inventory import AuditFinding, OwnedChild, Problem, not_checked
 from worker.cli.audit.keystone_state import CREDENTIALS, CredentialState, Item, KeystoneState
 from worker.cli.keystone import login
-from workflows.keystone.curl import delete_credential
 
 _SEE_LOG = "Find the cause in Keystone's log, correct it, and run the audit again"
 

@@ -1,8 +1,4 @@
-"""A command's connections: to clusters by the user's kubeconfig, to Temporal by the worker's settings.
-
-Connections are lazy, so a command depends only on the systems that it uses. So are the imports of Temporal's client and
-of the kinds' declarations, which take longer than the whole of `list`.
-"""
+"""A command's connections to the clusters and to Temporal."""
 
 from __future__ import annotations
 
@@ -21,22 +17,63 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
-from activities.clients.errors import ClusterError
+from activities.api.kinds import Kind
+from activities.clients.errors import ClusterError, Overloaded
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from worker.cli import arguments
-from worker.cli.cluster import cluster_errors
 from worker.cli.cluster import kubeconfig as kubeconfigs
 from worker.cli.output.errors import CommandError
 from worker.runtime.start import importing
 from worker.settings import WorkerSettings, load
-from workflows.api.kinds import Kind
 
 if TYPE_CHECKING:
     from temporalio.client import Client
 
-    from workflows.declaration.kind import DeclaredKinds, OrderKind
+    from activities.api.declaration import DeclaredKinds, OrderKind
 
 _log = logging.getLogger(__name__)
+
+
+# -- errors ------------------------------------------------------------------------------------------------------------
+# Words the failures that affect every request to an API server, with their cause and the next step.
+
+_OVERLOADED = (429, 502, 503, 504)
+
+
+def describe(error: ClusterError) -> str:
+    """Returns the message for the user. An error that concerns only one request keeps its own text."""
+    target = error.context.partition(" on cluster ")[2]
+    server = f"the API server of cluster {target}" if target else "the API server"
+    source = "the Secret that registers the cluster" if target else "your kubeconfig context"
+    check_address = f"Check your network, and the server address in {source}"
+
+    if error.status == 401:
+        fix = "Renew them" if target else "Log in again, or renew them"
+        return f"{server} rejected the credentials (401), which are expired or invalid. {fix} in {source}"
+    if error.reason in ("ClientConnectorCertificateError", "ClientConnectorSSLError"):
+        return (
+            f"cannot establish TLS with {server} at {error.message}. Check the server address and the certificates in"
+            f" {source}"
+        )
+    if error.reason.startswith(("ClientConnector", "ConnectionTimeout", "ClientProxy", "ClientHttpProxy")):
+        return f"cannot connect to {server} at {error.message}. {check_address}"
+    # The remaining messages name the request, because the server may have acted on it.
+    if error.reason == "Unreadable" and error.status not in _OVERLOADED:
+        return f"{error}. {check_address}"
+    if error.status == 0:
+        return f"no response while {error.context}: {error.message}. {check_address}"
+    if isinstance(error, Overloaded) and error.kind_fault:
+        return str(error)
+    if error.status in _OVERLOADED:
+        return f"{error}. The API server is overloaded or unavailable, so try again later"
+    return str(error)
+
+
+# -- clients -----------------------------------------------------------------------------------------------------------
+# A command's connections: to clusters by the user's kubeconfig, to Temporal by the worker's settings.
+#
+# Connections are lazy, so a command depends only on the systems that it uses. So are the imports of Temporal's client
+# and of the kinds' declarations, which take longer than the whole of `list`.
 
 
 def describe_error(error: Exception) -> str:
@@ -47,7 +84,7 @@ def describe_error(error: Exception) -> str:
     The text of an unexpected error is left out, because it may quote a credential.
     """
     if isinstance(error, ClusterError):
-        return cluster_errors.describe(error)
+        return describe(error)
     if isinstance(error, BadKubeconfig | UnregisteredCluster | CommandError) or is_temporal_error(error):
         return str(error)
     _log.debug("%s", "".join(traceback.format_tb(error.__traceback__)))
@@ -131,7 +168,7 @@ class CliClients:
         if self._given_registry is not None:
             return self._given_registry
         with importing():
-            from workflows.declared import ALL_KINDS
+            from activities.kinds.registry import ALL_KINDS
         return ALL_KINDS
 
     def declaration(self, kind: str) -> OrderKind:

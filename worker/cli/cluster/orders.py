@@ -1,11 +1,9 @@
-"""Lists orders across clusters, one summary each.
-
-An unreadable cluster or kind is reported with its error and does not stop the listing.
-"""
+"""Lists and finds orders across clusters."""
 
 from __future__ import annotations
 
 import asyncio
+import difflib
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -13,23 +11,50 @@ from typing import Any, NamedTuple
 
 from pydantic import Field
 
+from activities.api import conditions as status_writer
+from activities.api import gates
+from activities.api.conditions import PAUSED, READY
+from activities.api.controlplane import NOT_REPORTED
+from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER, Kind
+from activities.api.meta import Condition, Meta, Model, find_condition
+from activities.api.order import TURN_SECONDS, OrderRef, finalizer, plane_of
+from activities.api.validation.on_targets import SPECS
+from activities.api.validation.order import is_addressable, validate_order
+from activities.api.verdict import cut
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, UnregisteredCluster, namespaces_of
+from activities.kinds.controlplane.eligibility import is_manageable
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.cluster.clients import describe_error, is_forbidden
-from worker.cli.cluster.validation import MalformedOrder, validated_body
-from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
-from workflows.api.controlplane import NOT_REPORTED
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER, Kind
-from workflows.api.meta import Condition, Meta, Model, find_condition
-from workflows.api.validation.order import is_addressable
-from workflows.controlplane.eligibility import is_manageable
-from workflows.reconcile import conditions as status_writer
-from workflows.reconcile import settings
-from workflows.reconcile.conditions import PAUSED, READY
-from workflows.reconcile.order import TURN_SECONDS, OrderRef, finalizer, plane_of
-from workflows.reconcile.verdict import cut
+from worker.cli.cluster.clients import CliClients, describe_error, is_forbidden
+from worker.cli.output.errors import CommandError, OrderNotFound, print_stderr, sanitize_line
+
+# -- validation --------------------------------------------------------------------------------------------------------
+# Validates each order that the CLI reads, with the worker's rules.
+#
+# The user's kubeconfig may point to a tenant's own cluster, where the tenant can write anything into an order.
+# Invalid values count as unset, so they reach no request and no suggested command, and cannot make a command fail.
+
+
+class MalformedOrder(CommandError):
+    """An object has a namespace or name that no API server accepts. The worker ignores it, so it has no children."""
+
+
+def validated_body(kind: Kind, raw: Object) -> Object:
+    """Returns the order's body without its invalid values. Raises `MalformedOrder`."""
+    if kind not in SPECS:
+        return raw
+    meta = raw.get("metadata") if isinstance(raw, dict) else None
+    if not isinstance(meta, dict) or not is_addressable(meta.get("namespace"), meta.get("name")):
+        raise MalformedOrder(f"the cluster returned a {kind.kind} without a valid namespace and name")
+    body = validate_order(SPECS[kind], raw, on_target=False).body
+    return {**body, "apiVersion": kind.api_version, "kind": kind.kind, "metadata": {"uid": "", **body["metadata"]}}
+
+
+# -- lists -------------------------------------------------------------------------------------------------------------
+# Lists orders across clusters, one summary each.
+#
+# An unreadable cluster or kind is reported with its error and does not stop the listing.
 
 _NO_STATUS = "no status yet; if this persists, the operator is not running or is not watching this namespace"
 _AWAITS_TURN = "no status yet; the orders that it refers to are reconciled first"
@@ -42,8 +67,7 @@ _USUAL_TURN = timedelta(minutes=1) + _SIGNAL_DELAY
 """Within this time of its creation, an order that refers to others has its run, unless the worker is very busy."""
 _LONGEST_TURN = timedelta(seconds=TURN_SECONDS) + _SIGNAL_DELAY
 _NOT_SERVED = (
-    "no operator has reported a status; if this persists, add its namespace to the managed namespaces"
-    f" ({settings.SERVE})"
+    f"no operator has reported a status; if this persists, add its namespace to the managed namespaces ({gates.SERVE})"
 )
 TARGETS = "registered target clusters"
 EVERYWHERE: tuple[str | None, ...] = (None,)
@@ -399,3 +423,89 @@ def format_time_with_distance(at: datetime) -> str:
     now = datetime.now(UTC)
     distance = f"in {age(now, at)}" if at > now else f"{age(at)} ago"
     return f"{at.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ} ({distance})"
+
+
+# -- lookup ------------------------------------------------------------------------------------------------------------
+# Finds one order, and suggests orders for a mistyped or an incomplete name.
+
+_SEARCH_SECONDS = 3.0
+_SIMILAR = 0.75
+_MOST_SUGGESTIONS = 3
+
+
+async def home(clients: CliClients, ref: OrderRef) -> Cluster:
+    """Returns the order's cluster. Raises CommandError if the order cannot be served there."""
+    clusters = await clients.clusters()
+    if ref.cluster and not clients.kinds[ref.kind].on_targets:
+        raise OrderNotFound(f"a {ref.kind} exists only on the management cluster")
+    try:
+        served = await registered_namespaces(clusters, ref.cluster)
+    except UnregisteredCluster as error:
+        unknown = await with_known_clusters(clusters, error)
+        raise CommandError(f"{unknown}. If you are connected to {ref.cluster} itself, omit {ref.cluster}") from None
+    except ClusterError as error:
+        if not is_forbidden(error):
+            raise
+        raise CommandError(
+            f"you do not have permission to read the registration of cluster {ref.cluster}: omit {ref.cluster}, and"
+            " connect to that cluster directly with --context or --kubeconfig"
+        ) from None
+    if served != EVERYWHERE and ref.namespace not in served:
+        named = ", ".join(map(str, served))
+        raise CommandError(f"{ref.key}: cluster {ref.cluster} is registered only for orders in {named}")
+    return await clusters.get(ref.cluster)
+
+
+async def require_order(clients: CliClients, cluster: Cluster, ref: OrderRef) -> Object:
+    """Returns the order's object. Raises CommandError if it does not exist."""
+    if raw := await cluster.get(clients.kinds[ref.kind], ref.namespace, ref.name):
+        return raw
+    raise await not_found_error(clients, ref)
+
+
+async def not_found_error(clients: CliClients, ref: OrderRef) -> CommandError:
+    """Returns the error for an order that does not exist, with suggestions."""
+    where = ref.cluster or f"the {MANAGEMENT} cluster"
+    return OrderNotFound(
+        f"there is no {ref.kind} {ref.key} on {where}{did_you_mean(await similar_orders(clients, ref))}"
+    )
+
+
+def did_you_mean(workflow_ids: tuple[str, ...]) -> str:
+    return f". Did you mean {' or '.join(workflow_ids)}?" if workflow_ids else ""
+
+
+async def similar_orders(clients: CliClients, ref: OrderRef) -> tuple[str, ...]:
+    """Returns the workflow ids of the closest orders of any kind, namespace and cluster. Slow clusters are left out."""
+    clusters = await clients.clusters()
+    kinds = list(clients.kinds.values())
+    candidates: set[OrderRef] = set()
+
+    async def search(cluster: str) -> None:
+        order_list = await list_orders(clusters, kinds, None, cluster)
+        # Fall back to the order's namespace, because tenants cannot list all namespaces.
+        if not order_list.answered:
+            order_list = await list_orders(clusters, kinds, ref.namespace, cluster)
+        candidates.update(order.ref for order in order_list.orders)
+
+    cluster_names = [MANAGEMENT]
+    with suppress(ClusterError):
+        cluster_names += await clusters.registered()
+    with suppress(TimeoutError):
+        await asyncio.wait_for(asyncio.gather(*map(search, cluster_names)), _SEARCH_SECONDS)
+
+    ranked = []
+    for other in candidates:
+        likeness = difflib.SequenceMatcher(None, ref.name.lower(), other.name).ratio()
+        if likeness >= _SIMILAR and other.workflow_id != ref.workflow_id:
+            differences = (other.kind != ref.kind) + (other.namespace != ref.namespace) + (other.cluster != ref.cluster)
+            ranked.append((-likeness, differences, other.workflow_id))
+    return tuple(workflow_id for _, _, workflow_id in sorted(ranked)[:_MOST_SUGGESTIONS])
+
+
+async def names(clients: CliClients, *, kind: str, namespace: str, cluster: str | None) -> list[str]:
+    """Returns the names for tab completion. Without a namespace they read NAMESPACE/NAME."""
+    async with asyncio.timeout(_SEARCH_SECONDS):
+        clusters = await clients.clusters()
+        order_list = await list_orders(clusters, [clients.kinds[kind]], namespace or None, cluster or MANAGEMENT)
+    return [order.name if namespace else order.ref.key for order in order_list.orders]

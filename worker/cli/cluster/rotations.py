@@ -5,14 +5,14 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
+from activities.api.meta import Model
+from activities.api.requests import ROTATE, ROTATE_NOW
 from activities.clients.kube.cluster import Object
 from worker.cli.cluster.orders import Order, format_time_with_distance
-from workflows.api.meta import Model
-from workflows.api.requests import ROTATE, ROTATE_NOW
 
 if TYPE_CHECKING:
-    from workflows.declaration.kind import OrderKind
-    from workflows.delivery.expiry import Expiry
+    from activities.api.declaration import OrderKind
+    from activities.delivery.expiry import Expiry
 
 
 class CredentialDates(Model):
@@ -67,7 +67,7 @@ def waits_for_rotation(order: Order, kind: OrderKind) -> bool:
 def expiry_of_order(order: Order, kind: OrderKind) -> Expiry | None:
     """Returns the expiry of the order's delivered credential, or None if there is none to announce."""
     # Import this only here, because it loads the kind declarations, which the `wait` command does not need.
-    from workflows.delivery.expiry import expiry_of
+    from activities.delivery.expiry import expiry_of
 
     return expiry_of(kind, order.spec, order.status, is_deleted=order.deleting is not None)
 

@@ -7,10 +7,10 @@ from enum import Enum
 
 from pydantic import Field
 
+from activities.api.meta import Model
 from activities.clients.errors import ClusterError
 from worker.cli.cluster.clients import describe_error, is_forbidden
 from worker.cli.output.show import Advice
-from workflows.api.meta import Model
 
 AS_ADMINISTRATOR = "run `c5c3-orders doctor` as a cluster administrator"
 

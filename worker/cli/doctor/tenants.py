@@ -5,17 +5,17 @@ from __future__ import annotations
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
+from activities.api.kinds import CONTROL_PLANE, LEASE
+from activities.api.naming import WATCHER_LEASE
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import Clusters
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, is_forbidden
 from worker.cli.cluster.orders import Order
+from worker.cli.doctor import orders as restarts
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
-from worker.cli.doctor.orders import restarts
 from worker.cli.output.names import join_truncated
-from workflows.api.kinds import CONTROL_PLANE, LEASE
-from workflows.reconcile.naming import WATCHER_LEASE
 
 AREA = "orders"
 _PATIENCE = timedelta(minutes=2)
@@ -67,7 +67,7 @@ async def _check_orders(clusters: Clusters, clients: CliClients, namespace: str)
         results.append(
             warn(AREA, f"not Ready: {_join_order_names(waiting)}", f"kubectl get c5c3 -n {namespace} -o wide")
         )
-    results += await restarts.checks(clients, order_list.orders)
+    results += await restarts.check_restarts(clients, order_list.orders)
     ready = sum(order.ready for order in order_list.orders)
     return [*results, ok(AREA, f"{ready} of {len(order_list.orders)} orders in {namespace} are Ready")]
 

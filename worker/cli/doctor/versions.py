@@ -17,7 +17,7 @@ from temporalio.service import RPCError
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
-from worker.cli.cluster import workloads
+from worker.cli.cluster import reads
 from worker.cli.doctor.check import Check, ok, skip, warn
 
 AREA = "versions"
@@ -68,7 +68,7 @@ OPENBAO = SupportedSystem("OpenBao", "2.6.2", "2.7", ("openbao", "openbao-ubi"))
 SYSTEMS = (
     KUBERNETES,
     TEMPORAL,
-    SupportedSystem("K-ORC", "2.6", "3.0", (workloads.KORC_IMAGE,)),
+    SupportedSystem("K-ORC", "2.6", "3.0", (reads.KORC_IMAGE,)),
     SupportedSystem("External Secrets", "0.16.2", "2.9", ("external-secrets",)),
     OPENBAO,
     SupportedSystem("cert-manager", "1.21", "1.21", ("cert-manager-controller",)),
@@ -93,7 +93,7 @@ async def check_temporal(client: Client) -> list[Check]:
 async def check_workloads(cluster: Cluster) -> list[Check]:
     """Checks each version that a Deployment or StatefulSet runs. An image that several run is checked once."""
     sources: dict[tuple[SupportedSystem, str], str] = {}
-    running = [workload for workload in await workloads.read(cluster) if workload.replicas]
+    running = [workload for workload in await reads.read(cluster) if workload.replicas]
     for workload in running:
         for system in SYSTEMS:
             if workload.image in system.images:
@@ -102,10 +102,10 @@ async def check_workloads(cluster: Cluster) -> list[Check]:
     return checks + [check for workload in running for check in _check_korc_resync_period(workload)]
 
 
-def _check_korc_resync_period(workload: workloads.Workload) -> list[Check]:
+def _check_korc_resync_period(workload: reads.Workload) -> list[Check]:
     # If the flag is repeated, K-ORC uses its last value.
     periods = _RESYNC_PERIOD.findall(workload.command_line)
-    if workload.image != workloads.KORC_IMAGE or not periods or _ZERO.fullmatch(periods[-1]):
+    if workload.image != reads.KORC_IMAGE or not periods or _ZERO.fullmatch(periods[-1]):
         return []
     fact = (
         f"{workload.title} has --default-resync-period={periods[-1]}, so K-ORC restores revoked access: it enables"
@@ -119,7 +119,7 @@ def _check_korc_resync_period(workload: workloads.Workload) -> list[Check]:
 async def no_deployments(cluster: Cluster) -> bool:
     """True if the cluster has no Deployment, so that its operators run outside it, as on the local stack."""
     with suppress(ClusterError):
-        return not (await cluster.list(workloads.KINDS[0], metadata_only=True))["items"]
+        return not (await cluster.list(reads.KINDS[0], metadata_only=True))["items"]
     return False
 
 

@@ -7,23 +7,22 @@ from datetime import UTC, datetime
 
 from rich.console import Console
 
+from activities.api.conditions import NOT_ALL_READY, READY
+from activities.api.kinds import CONTROL_PLANE
+from activities.api.order import OrderRef
+from activities.api.plane_spec import describe_quotas
+from activities.api.verdict import DELETING
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.cluster import lookup
+from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients
 from worker.cli.cluster.orders import Order, age, format_time_with_distance
 from worker.cli.cluster.rotations import CredentialDates, describe_expiry
 from worker.cli.explain import report, runs
-from worker.cli.explain.children import ExplainedChild
-from worker.cli.explain.report import ExplainedCondition, ExplainReport
+from worker.cli.explain.report import ExplainedChild, ExplainedCondition, ExplainReport
 from worker.cli.explain.runs import ExplainedRun, ExplainedStep
 from worker.cli.output import show
 from worker.cli.output.errors import print_stderr
 from worker.cli.output.show import Row, styled
-from workflows.api.kinds import CONTROL_PLANE
-from workflows.api.plane_spec import describe_quotas
-from workflows.reconcile.conditions import NOT_ALL_READY, READY
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.verdict import DELETING
 
 _WIDE = 120
 """From this width on, a child's message stands on the line of its name."""
@@ -67,7 +66,7 @@ def _not_found_message(explain_report: ExplainReport) -> str:
     fact = "could not be read" if report.ORDER_PART in explain_report.failed else "order not found"
     if explain_report.children:
         fact += " (its child objects are listed below)"
-    return f"{explain_report.workflow_id}: {fact}{lookup.did_you_mean(explain_report.suggestions)}"
+    return f"{explain_report.workflow_id}: {fact}{orders.did_you_mean(explain_report.suggestions)}"
 
 
 def _print_head(console: Console, report: ExplainReport, order: Order) -> None:

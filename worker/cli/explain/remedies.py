@@ -10,11 +10,11 @@ from importlib import resources
 
 import yaml
 
+from activities.api.order import OrderRef
+from activities.api.origin import EARLIER_NAMESPACE
+from activities.delivery.secret import POLICY_ADVICE
 from worker.cli import FILES
 from worker.cli.output.names import qualified_namespace
-from workflows.delivery.secret import POLICY_ADVICE
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.origin import EARLIER_NAMESPACE
 
 PLACEHOLDERS = {
     "order": "ORDER",

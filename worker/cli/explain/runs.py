@@ -21,8 +21,8 @@ from temporalio.client import Client
 from temporalio.exceptions import ApplicationError
 from temporalio.service import RPCError, RPCStatusCode
 
+from activities.api.meta import Model
 from worker.runtime import failing_runs
-from workflows.api.meta import Model
 
 _FIRST_STEPS = ("admit", "examine")
 POLL = "settle"

@@ -17,10 +17,9 @@ from activities.clients.openstack.authentication import (
     innermost_error_text,
     is_keystone_rejection,
 )
-from worker.cli.keystone.config import INTERFACES, SECRETS, AdminCloud
-from worker.cli.keystone.loader import QUOTE
+from activities.keystone.messages import curl
+from worker.cli.keystone.config import INTERFACES, QUOTE, SECRETS, AdminCloud
 from worker.cli.output.errors import CommandError
-from workflows.keystone.curl import curl
 
 _SECONDS = 20
 _NO_CAUSE = "The request you have made requires authentication."

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from workflows.reconcile.naming import keystone_name_key
+from activities.api.naming import keystone_name_key
 
 _PRIVILEGED = ("admin", "service")
 

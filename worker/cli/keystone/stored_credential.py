@@ -11,16 +11,16 @@ from tempfile import NamedTemporaryFile
 import yaml
 from keystoneauth1.session import Session
 
+from activities.api import probed_login
+from activities.api.controlplane import ControlPlane
+from activities.api.documents import LimitedLoader, TooComplex
+from activities.api.kinds import LEASE, SECRET
+from activities.api.secret import decode_secret_data
 from activities.clients.kube.cluster import Cluster
+from activities.keystone.logins.clouds import CACERT, DOCUMENT
 from worker.cli.keystone import config, login
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.output.errors import CommandError
-from workflows.api import probed_login
-from workflows.api.controlplane import ControlPlane
-from workflows.api.documents import LimitedLoader, TooComplex
-from workflows.api.kinds import LEASE, SECRET
-from workflows.api.secret import decode_secret_data
-from workflows.logins.clouds import CACERT, DOCUMENT
 
 _LOGIN_SECONDS = 5
 

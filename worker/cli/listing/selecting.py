@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from activities.api import gates
+from activities.api.kinds import CONTROL_PLANE, Kind
 from worker.cli.arguments import MANAGEMENT, Selection
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, CommandLineSettings
 from worker.cli.cluster.orders import TARGETS, FailedList, Order, OrderList, OrderSource
 from worker.cli.output.errors import print_stderr
-from workflows.api.kinds import CONTROL_PLANE, Kind
-from workflows.reconcile import settings
 
 
 @dataclass(frozen=True)
@@ -72,7 +72,7 @@ def report_unread(order_list: OrderList, selection: Selection, cli_settings: Com
         )
     elif undefined:
         serve = cli_settings.serve_planes or "NAMESPACE"
-        command = settings.install_command(serve, cli_settings.operator_namespace)
+        command = gates.install_command(serve, cli_settings.operator_namespace)
         print_stderr(f"error: the order CRDs are not installed. Install the Helm chart, or run: {command}")
     if not hidden:
         return

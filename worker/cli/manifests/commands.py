@@ -166,9 +166,9 @@ def install(serve: Sequence[Sequence[str]], **given: Any) -> None:
     \b
     c5c3-orders install --serve my-cloud | kubectl apply --server-side -f -
     """
-    from worker.cli.manifests import install
+    from worker.cli.manifests import install as manifests_install
 
-    click.echo(install.manifests(serve=_flatten_unique(serve), **given), nl=False)
+    click.echo(manifests_install.manifests(serve=_flatten_unique(serve), **given), nl=False)
 
 
 @click.group("new", cls=verbs.OrderedGroup)
@@ -363,13 +363,13 @@ def _service(
     (given["url"],) = given["url"]
     given["namespace"] = given["namespace"] or given["name"]
     given["infrastructure_plane"] = given["infrastructure_plane"] or given["plane"]
-    from worker.cli.manifests import pod, printing, service
+    from worker.cli.manifests import deployment, printing, service
 
     described = service.Service(**given)
-    for warning in pod.warnings(described):
+    for warning in deployment.pod_warnings(described):
         print_stderr(f"warning: {warning}")
     if env:
-        text = printing.as_fragment(pod.spec(described))
+        text = printing.as_fragment(deployment.env_pod_spec(described))
     elif as_deployment:
         text = printing.as_yaml(_deployment(described, **server))
     else:

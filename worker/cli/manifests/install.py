@@ -12,11 +12,11 @@ from pathlib import Path
 
 import yaml
 
+from activities.api.kinds import CONTROL_PLANE, Kind
 from activities.clients.kube.cluster import Object
 from worker.cli import FILES
 from worker.cli.manifests import printing
 from worker.cli.output.errors import CommandError, print_stderr
-from workflows.api.kinds import CONTROL_PLANE, Kind
 
 LABELS = {"app.kubernetes.io/part-of": "c5c3-orders"}
 

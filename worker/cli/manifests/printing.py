@@ -9,16 +9,16 @@ from pathlib import Path
 
 import yaml
 
+from activities.api import kinds
+from activities.api.kinds import Kind
+from activities.api.requests import DELETION_PROTECTION
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.kubeconfig import BadKubeconfig
-from worker.cli.cluster import cluster_errors
+from worker.cli.cluster import clients
 from worker.cli.cluster import kubeconfig as kubeconfigs
 from worker.cli.output import yaml_text
 from worker.cli.output.errors import print_stderr
-from workflows.api import kinds
-from workflows.api.kinds import Kind
-from workflows.api.protection import DELETION_PROTECTION
 
 _CLUSTER_SECONDS = 10
 
@@ -98,7 +98,7 @@ def read(kind: Kind, namespace: str | None, name: str, kubeconfig: Path | None, 
     except NotServed:
         return None
     except ClusterError as error:
-        raise Unreachable(cluster_errors.describe(error)) from None
+        raise Unreachable(clients.describe(error)) from None
     except (BadKubeconfig, TimeoutError) as error:
         raise Unreachable(str(error) or "the cluster did not respond. Check your network and --context") from None
 

@@ -6,13 +6,13 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
+from activities.api import kinds
+from activities.api.kinds import Kind
+from activities.api.naming import LABEL_LIMIT
 from activities.clients.kube.cluster import Object
 from worker.cli.arguments import GroupName
 from worker.cli.manifests import printing
 from worker.cli.output.errors import CommandError
-from workflows.api import kinds
-from workflows.api.kinds import Kind
-from workflows.reconcile.naming import LABEL_LIMIT
 
 _PRUNE_LAST = {"argocd.argoproj.io/sync-options": "PruneLast=true"}
 """Makes Argo CD apply a commit before it prunes this order, so that a rename fails before it deletes anything."""

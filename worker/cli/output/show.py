@@ -19,8 +19,7 @@ from rich.console import Console
 from rich.text import Text
 
 from worker.cli.output import yaml_text
-from worker.cli.output.errors import CONTROL_CHARACTERS, error_fields, sanitize_line
-from worker.cli.output.suggestions import with_cluster_options
+from worker.cli.output.errors import CONTROL_CHARACTERS, error_fields, sanitize_line, with_cluster_options
 
 Advice = Annotated[str, PlainSerializer(with_cluster_options)]
 """A field that may suggest a command, which needs --kubeconfig and --context in JSON and YAML output too."""

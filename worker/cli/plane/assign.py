@@ -1,8 +1,4 @@
-"""`plane assign` and `plane unassign`.
-
-Kubernetes replaces `namespaceAssignments` as a whole. So a command reads the plane, edits the list, and writes it with
-the version that it has read. After a concurrent write it starts again.
-"""
+"""`plane assign` and `plane unassign`."""
 
 from __future__ import annotations
 
@@ -18,26 +14,93 @@ from typing import Any, NamedTuple
 
 from pydantic import Field
 
+from activities.api.controlplane import MOST_NAMESPACES, ControlPlane, is_prefix, parse_plane
+from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, NAMESPACE
+from activities.api.meta import Model
+from activities.api.naming import keystone_name_key
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli.arguments import Assignment, Quota
-from worker.cli.cluster import prefixes, quota_urls
+from activities.keystone.adoption import is_order_tag
+from activities.keystone.projects import RETENTION_RECORD, allowed_project_named, is_reserved, override_name
+from activities.kinds.controlplane.eligibility import has_only_infrastructure
+from worker.cli.arguments import Assignment, ProjectName, Quota
+from worker.cli.cluster import assignments as cluster_assignments
 from worker.cli.cluster.clients import CliClients
-from worker.cli.cluster.created_projects import list_created_projects, unused_overrides
+from worker.cli.cluster.reads import list_created_projects, unused_overrides
 from worker.cli.commands import checked_settings, run_connected
+from worker.cli.keystone import stored_credential
+from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError, Row
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.output.names import join_truncated, qualified_namespace
-from worker.cli.plane import live, projects, quota_endpoints, roles
+from worker.cli.plane import live, quota_endpoints, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, Change, EditEffect
-from workflows.api.controlplane import MOST_NAMESPACES, ControlPlane, parse_plane
-from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, NAMESPACE
-from workflows.api.meta import Model
-from workflows.api.prefixes import is_prefix
-from workflows.controlplane.eligibility import has_only_infrastructure
-from workflows.keystone.assigned_quotas import allowed_project_named, override_name
-from workflows.keystone.projects import RETENTION_RECORD
-from workflows.reconcile.naming import keystone_name_key
+
+# -- projects ----------------------------------------------------------------------------------------------------------
+# Checks the existing projects that a namespace is to be allowed, and finds their ids.
+
+
+class UnknownProject(CommandError):
+    """Keystone has answered, and has no such project."""
+
+
+async def find_all(management: Cluster, plane: ControlPlane, named: Sequence[ProjectName]) -> list[ProjectName]:
+    """Returns each project with its domain and id, or raises CommandError. Without Keystone, a given id is taken."""
+    if not named:
+        return []
+    wanted = [project._replace(domain=project.domain or plane.admin_domain) for project in named]
+    if reserved := [project.name for project in wanted if is_reserved(plane, project.name)]:
+        raise CommandError(
+            f"no order may use the project {reserved[0]!r}, because the ControlPlane reserves that name", 2
+        )
+    try:
+        async with stored_credential.admin_session(management, plane) as (session, url):
+            return [await asyncio.to_thread(_find, KeystoneLister(session, url), project) for project in wanted]
+    except UnknownProject:
+        raise
+    except (CommandError, ClusterError, KeystoneRequestError) as error:
+        if not all(project.id for project in wanted):
+            raise CommandError(f"cannot look up the project in Keystone, so specify --project-id: {error}") from None
+        print_stderr(f"warning: the project ID was not checked in Keystone: {error}")
+        return wanted
+
+
+def _find(lister: KeystoneLister, wanted: ProjectName) -> ProjectName:
+    """Returns the project with its id, as Keystone spells it. Raises UnknownProject or KeystoneRequestError."""
+    domains = lister.list_all("/domains", name=wanted.domain)
+    domain = _row_with_name(domains, wanted.domain, f"Keystone has no domain {wanted.domain!r}")
+    projects = lister.list_all("/projects", name=wanted.name, domain_id=domain["id"])
+    project = _row_with_name(
+        projects, wanted.name, f"Keystone has no project {wanted}", "Use --project-domain to search another domain"
+    )
+    if wanted.id and wanted.id != project["id"]:
+        raise UnknownProject(f"the project {wanted} has ID {project['id']}, not {wanted.id}")
+    if not (project.get("enabled", True) and domain.get("enabled", True)):
+        print_stderr(f"warning: the project {wanted} or its domain is disabled, so nobody can log in to it")
+    if any(map(is_order_tag, project.get("tags") or ())):
+        print_stderr(
+            f"warning: the project {wanted} was created by an order. If that order still exists, the project will be"
+            " shared with it"
+        )
+    return ProjectName(project["name"], domain["name"], project["id"])
+
+
+def _row_with_name(rows: list[Row], name: str, message: str, hint: str = "") -> Row:
+    """Returns the row with this name. Case and accents may differ, as in Keystone and in an order's projectName."""
+    exact = [row for row in rows if row["name"] == name]
+    alike = [row for row in rows if keystone_name_key(row["name"]) == keystone_name_key(name)]
+    if len(matches := exact or alike) == 1:
+        return matches[0]
+    if rows:
+        hint = f"Did you mean {rows[0]['name']!r}?"
+    raise UnknownProject(f"{message}. {hint}" if hint else message)
+
+
+# -- the commands ------------------------------------------------------------------------------------------------------
+# `plane assign` and `plane unassign`.
+#
+# Kubernetes replaces `namespaceAssignments` as a whole. So a command reads the plane, edits the list, and writes it
+# with the version that it has read. After a concurrent write it starts again.
 
 _ATTEMPTS = 30
 _TOO_MANY = re.compile(r"(namespaceAssignments|allowedNamespaces): Too many: \d+: must have at most (\d+) item")
@@ -124,7 +187,7 @@ async def assign(
     if not any_role:
         await roles.check(target.management, before, entries)
     project_names = list(dict.fromkeys(project for entry in entries for project in entry.projects))
-    found = dict(zip(project_names, await projects.find_all(target.management, before, project_names), strict=True))
+    found = dict(zip(project_names, await find_all(target.management, before, project_names), strict=True))
     complete = [entry._replace(projects=tuple(found[project] for project in entry.projects)) for entry in entries]
 
     def edit(urls: dict[str, str], editor: AssignmentEditor) -> None:
@@ -146,13 +209,15 @@ async def assign(
     ]
     after = parse_plane(plane)
     notes += quota_endpoints.plaintext_warnings(after, services)
-    notes += [f"warning: {text}. To fix it, {remedy}" for text, remedy in quota_urls.mistakes(after, services)]
+    notes += [f"warning: {text}. To fix it, {remedy}" for text, remedy in cluster_assignments.mistakes(after, services)]
     notes += _mistake_warnings(after, complete)
     notes += _projects_without_quotas(after, complete)
     notes += await _unknown_projects(target, after, complete)
     for change in edit_result.changes:
         if change.effect is EditEffect.ASSIGNED and is_prefix(change.namespace):
-            notes += await prefixes.notes(await target.clients.clusters(), after, change.namespace, change.cluster)
+            notes += await cluster_assignments.notes(
+                await target.clients.clusters(), after, change.namespace, change.cluster
+            )
     # Do not warn about missing roles if the ControlPlane provides only databases and vhosts, which need none.
     if not has_only_infrastructure(plane["spec"]):
         notes += _missing_role_notes(edit_result, after)

@@ -9,14 +9,13 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any
 
+from activities.api.controlplane import DEFAULT_DOMAIN, matching_entry_names
+from activities.api.meta import Model
+from activities.api.naming import keystone_name_key
 from worker.cli.arguments import Assignment, GroupName, ProjectName
 from worker.cli.output.errors import CommandError
 from worker.cli.output.names import qualified_namespace
 from worker.cli.plane import entry_quotas
-from workflows.api.controlplane import DEFAULT_DOMAIN
-from workflows.api.meta import Model
-from workflows.api.prefixes import matching_entry_names
-from workflows.reconcile.naming import keystone_name_key
 
 Entry = dict[str, Any]
 

@@ -11,11 +11,11 @@ from typing import Any
 
 import yaml
 
+from activities.api.documents import LimitedLoader, TooComplex
+from activities.keystone.logins import clouds
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.login import AdminIdentity
 from worker.cli.output.errors import CommandError
-from workflows.api.documents import LimitedLoader, TooComplex
-from workflows.logins import clouds
 
 
 def needs_clouds_yaml(cloud: AdminCloud, admin: AdminIdentity) -> bool:

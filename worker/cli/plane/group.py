@@ -8,10 +8,10 @@ from typing import Any
 import click
 from click import Argument, Option, Parameter
 
+from activities.api.controlplane import is_prefix
 from worker.cli import arguments, verbs
 from worker.cli.arguments import Assignment, ProjectName
 from worker.cli.plane import quotas
-from workflows.api.prefixes import is_prefix
 
 _ENTRY = "NAMESPACE[@CLUSTER][=ROLE,...]"
 _NAMESPACE = Option(

@@ -16,9 +16,14 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+from activities.api.controlplane import ControlPlane, is_prefix
+from activities.api.kinds import CONTROL_PLANE
+from activities.api.meta import Meta
 from activities.clients.kube.cluster import Object
+from activities.keystone.logins import clouds
+from activities.kinds.controlplane.logins import FILE_SECRET, password_ref
 from worker.cli.arguments import Assignment
-from worker.cli.cluster import prefixes
+from worker.cli.cluster import assignments
 from worker.cli.keystone import ca_bundle, config, login
 from worker.cli.keystone.ca_bundle import CaBundle
 from worker.cli.keystone.config import AdminCloud
@@ -28,12 +33,6 @@ from worker.cli.output.errors import CommandError, print_stderr
 from worker.cli.output.names import join_truncated, qualified_namespace
 from worker.cli.plane import credential, entry_quotas, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, EditEffect
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE
-from workflows.api.meta import Meta
-from workflows.api.prefixes import is_prefix
-from workflows.controlplane.logins import FILE_SECRET, password_ref
-from workflows.logins import clouds
 
 _RELEASE = "2025.2"
 """The definition requires a release. Nothing reads it for an External plane."""
@@ -171,7 +170,7 @@ def _build_assignments(
     editor.allow_services(allow_services)
     for change in editor.changes:
         if change.effect is EditEffect.ASSIGNED and is_prefix(change.namespace):
-            print_stderr(prefixes.access_warning(change.namespace, change.cluster))
+            print_stderr(assignments.access_warning(change.namespace, change.cluster))
     for description in editor.left_under_prefix(before.assignments):
         print_stderr(f"warning: applying this removes an entry, but {description}")
     if removed := sorted(_assignment_labels(before) - _assignment_labels(editor)):

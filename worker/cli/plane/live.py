@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from contextlib import suppress
 
+from activities.api.kinds import CONTROL_PLANE
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.output.errors import CommandError
-from workflows.api.kinds import CONTROL_PLANE
 
 _TOOLS = {
     "Flux": ("kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name", "kustomize-controller"),

@@ -17,16 +17,16 @@ from typing import Any, NamedTuple, cast
 from keystoneauth1.identity import v3
 from os_service_types import ServiceTypes
 
+from activities.api.child import Child
+from activities.api.controlplane import ControlPlane
+from activities.api.decision import parse_child
+from activities.api.kinds import KORC_SERVICE
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
-from worker.cli.cluster import quota_urls
+from activities.keystone import ids, korc
+from worker.cli.cluster import assignments
 from worker.cli.keystone import stored_credential
 from worker.cli.output.errors import CommandError
-from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_SERVICE
-from workflows.keystone import ids, korc
-from workflows.reconcile.observed import parse_child
 
 Catalog = Sequence[dict[str, Any]]
 
@@ -91,7 +91,7 @@ async def _services_of_entries(management: Cluster) -> list[Child]:
 def _preferred_endpoints(catalog: Catalog, plane: ControlPlane, service: str) -> list[_Endpoint]:
     """Returns the endpoints of the official type, or else those of the first alias that has any."""
     usable = [
-        _Endpoint(row["id"], row["type"], row.get("name", ""), quota_urls.without_project_id(endpoint["url"]))
+        _Endpoint(row["id"], row["type"], row.get("name", ""), assignments.without_project_id(endpoint["url"]))
         for row in catalog
         for endpoint in row.get("endpoints") or ()
         if (endpoint.get("region_id"), endpoint.get("interface")) == (plane.region, plane.endpoint_type)
@@ -139,7 +139,7 @@ def _owns(child: Child, endpoint: _Endpoint) -> bool:
 
 def _advice_to_set_manually(plane: ControlPlane, problems: dict[str, str]) -> CommandError:
     # The CRD rejects the placeholder, so the command sends no token anywhere if it is pasted unchanged.
-    command = quota_urls.patch_command(plane, dict.fromkeys(problems, "URL"))
+    command = assignments.patch_command(plane, dict.fromkeys(problems, "URL"))
     return CommandError(
         f"nothing was changed, because no URL for {' and '.join(problems)} could be taken from the catalog:"
         f" {'; '.join(dict.fromkeys(problems.values()))}",

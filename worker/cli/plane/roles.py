@@ -9,13 +9,13 @@ from collections.abc import Iterable, Sequence
 from keystoneauth1.exceptions import ClientException
 from keystoneauth1.session import Session
 
+from activities.api.controlplane import ControlPlane
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from worker.cli.arguments import Assignment
 from worker.cli.keystone import stored_credential
 from worker.cli.keystone.privileged_roles import is_privileged
 from worker.cli.output.errors import CommandError, print_stderr
-from workflows.api.controlplane import ControlPlane
 
 _OVERRIDE = "Use --any-role to allow it anyway"
 

@@ -12,19 +12,19 @@ from contextlib import closing
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from activities.api.controlplane import ControlPlane, parse_plane_without_entries
+from activities.api.kinds import CONTROL_PLANE, SECRET
+from activities.api.naming import keystone_name_key
+from activities.api.openbao import PLANE_NAME
+from activities.api.secret import decode_value
 from activities.clients.kube.cluster import Cluster, Object
+from activities.keystone.logins import clouds
+from activities.kinds.controlplane.logins import password_ref, uses_clouds_yaml
 from worker.cli.cluster.clients import CliClients
 from worker.cli.commands import checked_settings, run_connected
 from worker.cli.keystone import ca_bundle, config, login, stored_credential
 from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.plane import credential, live
-from workflows.api.controlplane import ControlPlane, parse_plane_without_entries
-from workflows.api.kinds import CONTROL_PLANE, SECRET
-from workflows.api.secret import decode_value
-from workflows.api.tenant_store import PLANE_NAME
-from workflows.controlplane.logins import password_ref, uses_clouds_yaml
-from workflows.logins import clouds
-from workflows.reconcile.naming import keystone_name_key
 
 
 @dataclass

@@ -11,16 +11,15 @@ from itertools import count
 from rich.console import Console
 from rich.progress import MofNCompleteColumn, Progress
 
+from activities.api.child import Child
+from activities.api.decision import mention, reference_to
+from activities.api.kinds import KORC_ENDPOINT
+from activities.api.meta import Model
+from activities.keystone import adoption, ids, korc
 from worker.cli.output import show
 from worker.cli.output.errors import print_stderr
 from worker.cli.output.show import Advice
 from worker.cli.restore.inventory import order_of
-from workflows.api.child import Child
-from workflows.api.kinds import KORC_ENDPOINT
-from workflows.api.meta import Model
-from workflows.keystone import ids, korc
-from workflows.keystone.provision import adoption
-from workflows.reconcile.observed import mention, reference_to
 
 _OBJECTS_PER_LINE = 500
 

@@ -1,28 +1,145 @@
-"""`c5c3-orders after-restore`: prepares restored children, so that K-ORC's start changes nothing in Keystone.
-
-It uses only the management cluster, and changes no spec. Each write follows from what a child still lacks, so a second
-run finishes an interrupted one.
-"""
+"""`c5c3-orders after-restore`."""
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable
+from collections import Counter, defaultdict
+from collections.abc import Callable, Sequence
+from datetime import UTC, datetime
 from functools import partial
 
+from activities.api import origin
+from activities.api.child import Child
+from activities.api.decision import parse_child
+from activities.api.kinds import CONTROL_PLANE, LEASE
+from activities.api.naming import CHECKPOINT_LEASE, WATCHER_LEASE
+from activities.api.origin import NamespaceIdentity
 from activities.clients.errors import ClusterError
+from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster, Object
+from activities.keystone import disabling, ids
+from activities.kinds.registry import ORDER_KINDS
+from worker.checks import observe_lease_renewal
+from worker.cli.cluster import reads
 from worker.cli.cluster.clients import CliClients, describe_error
-from worker.cli.cluster.reads import in_batches
+from worker.cli.cluster.reads import Record, in_batches, plane_namespaces, read_records
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
-from worker.cli.restore import finalizers, installation, logins, namespaces, report, statuses
+from worker.cli.restore import inventory as restore_inventory
+from worker.cli.restore import report
 from worker.cli.restore.inventory import RestoredObjects
-from workflows.api.child import Child
-from workflows.api.kinds import CONTROL_PLANE
-from workflows.keystone import ids
-from workflows.lockout import disabling
-from workflows.reconcile.observed import parse_child
+
+# -- installation ------------------------------------------------------------------------------------------------------
+# Checks that the product and K-ORC are stopped, and makes the product check every order at its next start.
+
+
+async def find_running_operator(cluster: Cluster, namespace: str) -> str:
+    """Names the product or a K-ORC that is still running. Empty if neither is seen."""
+    for lease in await _leases(cluster, namespace, WATCHER_LEASE):
+        its_namespace = lease["metadata"]["namespace"]
+        holder, is_renewed = await observe_lease_renewal(cluster, its_namespace, WATCHER_LEASE)
+        if is_renewed:
+            return f"c5c3-orders is running: {holder} is renewing the Lease {its_namespace}/{WATCHER_LEASE}"
+    for workload in await reads.read(cluster):
+        if workload.image == reads.KORC_IMAGE and (workload.replicas or workload.pods):
+            return f"K-ORC is running: {workload.title} has replicas"
+    return ""
+
+
+async def delete_checkpoints(cluster: Cluster, namespace: str) -> None:
+    """A snapshot has a checkpoint that matches its orders, so the watcher would take them all for checked."""
+    for lease in await _leases(cluster, namespace, CHECKPOINT_LEASE):
+        meta = lease["metadata"]
+        await cluster.delete(LEASE, meta["namespace"], meta["name"], meta["uid"])
+
+
+async def _leases(cluster: Cluster, namespace: str, name: str) -> list[Object]:
+    """Returns the Leases of this name in all namespaces, or without that right the one in `namespace`."""
+    try:
+        return list((await cluster.list(LEASE, name=name))["items"])
+    except ClusterError as error:
+        if error.status != 403:
+            raise
+    lease = await cluster.get(LEASE, namespace, name)
+    return [lease] if lease else []
+
+
+# -- namespaces --------------------------------------------------------------------------------------------------------
+# Gives the records of restored namespaces their new UIDs (`activities.api.origin`).
+#
+# A restored namespace looks like any later namespace of its name. So only the records with the UID that the name had
+# last are renewed, and only if the operator has rejected no order for them. One of them must also come from the backup,
+# or have its order back. Namespaces on target clusters keep their UIDs when the management cluster is restored.
+
+_NEVER = datetime.min.replace(tzinfo=UTC)
+
+
+async def renew_records(cluster: Cluster, *, dry_run: bool = False) -> list[str]:
+    """Returns the names of the namespaces whose records it has renewed."""
+    by_namespace: dict[str, list[Record]] = defaultdict(list)
+    for plane_namespace in await plane_namespaces(cluster):
+        for record in await read_records(cluster, ORDER_KINDS, plane_namespace):
+            if not record.order.cluster:
+                by_namespace[record.order.namespace].append(record)
+    names = sorted(by_namespace)
+    renewed = await in_batches(_renew(cluster, name, by_namespace[name], dry_run=dry_run) for name in names)
+    return [name for name, is_renewed in zip(names, renewed, strict=True) if is_renewed]
+
+
+async def _renew(cluster: Cluster, name: str, records: Sequence[Record], *, dry_run: bool) -> bool:
+    namespace = await namespaces.identify(cluster, name)
+    if not namespace.uid:
+        return False
+    now = datetime.now(UTC)
+    changes = [
+        (record, {**origin.replacement(namespace.uid, now), origin.RESTORED_UID: record.origin.namespace_uid})
+        for record in await _records_at_backup(cluster, records, namespace)
+    ]
+    for record in records:
+        # A backup of an earlier release has no records, so its children are recorded for their restored order.
+        is_missing = not (record.origin.namespace_uid or record.origin.rejected_uid)
+        if is_missing and not record.origin.is_from(namespace) and (uid := await _restored_order(cluster, record)):
+            changes.append((record, origin.replacement(namespace.uid, now, uid)))
+    if not dry_run:
+        for record, annotations in changes:
+            await record.annotate(cluster, annotations)
+    return bool(changes)
+
+
+async def _records_at_backup(cluster: Cluster, records: Sequence[Record], namespace: NamespaceIdentity) -> list[Record]:
+    """Returns the records that have the UID which this namespace had before it was restored."""
+    latest = max((record.origin for record in records), key=lambda each: each.recorded_at or _NEVER)
+    # If the latest record is current, either the namespace has kept its UID, or an earlier run was interrupted.
+    is_current = latest.namespace_uid == namespace.uid
+    previous_uid = latest.restored_uid if is_current else latest.namespace_uid
+    previous = [record for record in records if previous_uid and record.origin.namespace_uid == previous_uid]
+    if is_current:
+        return previous
+    if any(record.origin.rejected_uid for record in previous):
+        return []
+    if any(record.origin.is_restored for record in previous):
+        return previous
+    for record in previous:
+        if await _restored_order(cluster, record):
+            return previous
+    return []
+
+
+async def _restored_order(cluster: Cluster, record: Record) -> str:
+    """Returns the uid of the order that has the record's children. A backup has its finalizer, and a manifest not."""
+    if not record.is_for_children:
+        return ""
+    kind = ORDER_KINDS[record.order.kind]
+    order = await cluster.get(kind.resource, record.order.namespace, record.order.name)
+    if order is None or kind.finalizer not in (order["metadata"].get("finalizers") or ()):
+        return ""
+    return str(order["metadata"]["uid"])
+
+
+# -- the command -------------------------------------------------------------------------------------------------------
+# `c5c3-orders after-restore`: prepares restored children, so that K-ORC's start changes nothing in Keystone.
+#
+# It uses only the management cluster, and changes no spec. Each write follows from what a child still lacks, so a
+# second run finishes an interrupted one.
 
 Repairs = list[tuple[str, Callable[[Child], Object | None]]]
 """The functions that return a child's patches, in their order. Each has the field of the report that counts it."""
@@ -46,7 +163,7 @@ async def run(clients: CliClients, *, dry_run: bool, keep_passwords: bool, outpu
 
     result = await prepare(cluster, inventory, dry_run=dry_run, keep_passwords=keep_passwords)
     if not dry_run:
-        await installation.delete_checkpoints(cluster, clients.settings.operator_namespace)
+        await delete_checkpoints(cluster, clients.settings.operator_namespace)
     failure = "some objects could not be prepared" if result.without_id or result.failed else ""
     if output in show.DATA:
         show.print_data(result, output, failure)
@@ -56,7 +173,7 @@ async def run(clients: CliClients, *, dry_run: bool, keep_passwords: bool, outpu
 
 
 async def _check_stopped(cluster: Cluster, namespace: str, *, dry_run: bool) -> None:
-    running = await installation.find_running_operator(cluster, namespace)
+    running = await find_running_operator(cluster, namespace)
     if not running:
         return
     message = f"{running}. Scale the Deployments of c5c3-orders and of K-ORC to zero first"
@@ -70,17 +187,17 @@ async def prepare(
 ) -> report.RestoreReport:
     """Repairs every child. A refused write is reported, and does not stop the others."""
     repairs: Repairs = [
-        ("logins", logins.withdrawing_login),
-        ("credentials", logins.restored_marker_patch),
+        ("logins", restore_inventory.withdrawing_login),
+        ("credentials", restore_inventory.restored_marker_patch),
         ("statuses", disabling.patch_to_force_reread),
-        ("statuses", partial(statuses.restored_status_patch, inventory=inventory)),
-        ("finalizers", finalizers.lost_finalizers_patch),
-        ("finalizers", finalizers.field_manager_patch),
+        ("statuses", partial(restore_inventory.restored_status_patch, inventory=inventory)),
+        ("finalizers", restore_inventory.lost_finalizers_patch),
+        ("finalizers", restore_inventory.field_manager_patch),
     ]
     if keep_passwords:
-        repairs.append(("credentials", logins.kept_password_patch))
+        repairs.append(("credentials", restore_inventory.kept_password_patch))
     else:
-        repairs.append(("passwords", logins.new_password_patch))
+        repairs.append(("passwords", restore_inventory.new_password_patch))
     children = inventory.children
     counts: Counter[str] = Counter()
     failed = []
@@ -103,10 +220,10 @@ async def prepare(
         objects=len(children),
         changes=report.RepairCounts(**counts),
         replaced=[report.replaced_project_entry(child) for child in children if ids.is_replaced_project(child)],
-        unfinished=[report.entry(child) for child in children if statuses.is_unfinished(child, inventory)],
-        without_id=[report.without_id(child) for child in children if statuses.lacks_id(child, inventory)],
+        unfinished=[report.entry(child) for child in children if restore_inventory.is_unfinished(child, inventory)],
+        without_id=[report.without_id(child) for child in children if restore_inventory.lacks_id(child, inventory)],
         failed=failed,
-        namespaces=tuple(await namespaces.renew_records(cluster, dry_run=dry_run)),
+        namespaces=tuple(await renew_records(cluster, dry_run=dry_run)),
     )
 
 

@@ -15,6 +15,11 @@ from dataclasses import dataclass, replace
 
 from rich.text import Text
 
+from activities.api.declaration import DeclaredKinds
+from activities.api.kinds import KORC_PROJECT, LEASE, MARIADB_DATABASE
+from activities.api.lockout import WHOLE_ORDER, AccessEntry, Lockout, LockoutPhase
+from activities.api.meta import Model
+from activities.api.steps import cutoffs_for
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster
 from worker.cli.arguments import MANAGEMENT
@@ -22,13 +27,7 @@ from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.output.names import qualified_namespace
-from worker.cli.revoke.plan import RevokePlan, plan_revocation, same_name_on_other_clusters
-from worker.cli.revoke.projects import Project
-from workflows.api.kinds import KORC_PROJECT, LEASE, MARIADB_DATABASE
-from workflows.api.lockout import WHOLE_ORDER, AccessEntry, Lockout, LockoutPhase
-from workflows.api.meta import Model
-from workflows.declaration.kind import DeclaredKinds
-from workflows.declaration.steps import cutoffs_for
+from worker.cli.revoke.plan import Project, RevokePlan, plan_revocation, same_name_on_other_clusters
 
 _POLL_SECONDS = 0.5
 _UNANSWERED_SECONDS = 15.0

@@ -10,6 +10,7 @@ import signal
 import time
 from collections.abc import Awaitable, Callable, Sequence
 
+from activities.api.meta import Model
 from worker.cli import credentials
 from worker.cli.act import rotate
 from worker.cli.cluster.clients import CliClients, describe_error
@@ -17,9 +18,7 @@ from worker.cli.keystone import config
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
 from worker.cli.output.show import Advice
-from worker.cli.selftest.logins import TeamLogin
-from worker.cli.selftest.team import LABEL, Team
-from workflows.api.meta import Model
+from worker.cli.selftest.team import LABEL, Team, TeamLogin
 
 _INTERRUPTED = 130
 

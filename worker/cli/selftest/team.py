@@ -1,26 +1,33 @@
-"""The orders of one self-test. Each is known by its uid, so that no other order of the same name is deleted."""
+"""The orders of one self-test, and the test of their credentials."""
 
 from __future__ import annotations
 
 import asyncio
 import secrets
 import time
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
+from dataclasses import dataclass, field, replace
 
+from keystoneauth1.access import AccessInfoV3
+
+from activities.api import gates
+from activities.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMENT
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
+from activities.keystone import projects, role_assignment
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.cluster.orders import Order
 from worker.cli.explain.remedies import Remedy, remedy
+from worker.cli.keystone import login, stored_credential
 from worker.cli.manifests.team import orders_of
 from worker.cli.output.errors import CommandError, print_stderr
-from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMENT
-from workflows.keystone import projects, role_assignment
-from workflows.reconcile import gates
-from workflows.reconcile.order import OrderRef
+
+# -- orders ------------------------------------------------------------------------------------------------------------
+# The orders of one self-test. Each is known by its uid, so that no other order of the same name is deleted.
 
 LABEL = "c5c3.io/selftest"
 _POLL_SECONDS = 0.3
@@ -209,3 +216,53 @@ def _is_rejected(order: Order) -> bool:
         return True
     entry = _remedy(order)
     return entry is not None and entry.frozen
+
+
+# -- credentials -------------------------------------------------------------------------------------------------------
+# Tries a delivered credential at Keystone. Of its Secret, only the login and the CA are used.
+
+_REQUEST_SECONDS = 10
+_RETRY_SECONDS = 1
+_OTHER_ADDRESS = "If that address works only inside the cluster, specify a different one with --auth-url."
+
+
+@dataclass(frozen=True)
+class TeamLogin:
+    """One generation of the team's credential.
+
+    data      of its Secret, in base64
+    auth_url  replaces the Secret's address, unless it is empty
+    """
+
+    data: Mapping[str, str] = field(repr=False)
+    cloud_name: str
+    auth_url: str
+
+    async def token(self) -> AccessInfoV3:
+        """Logs in.
+
+        Raises `login.LoginRejected` if Keystone rejects the credential, and CommandError for any other failure.
+        """
+        with stored_credential.cloud_in(self.data, self.cloud_name) as delivered:
+            cloud = replace(delivered, auth_url=self.auth_url or delivered.auth_url)
+            try:
+                _, token = await asyncio.to_thread(login.connect, cloud, _REQUEST_SECONDS)
+            except login.KeystoneUnreachable as error:
+                raise CommandError(error.message, extra_lines=[] if self.auth_url else [_OTHER_ADDRESS]) from None
+        return token
+
+    async def wait_until_rejected(self, seconds: float) -> None:
+        """Raises CommandError unless Keystone itself refuses the credential in time. Its cache may delay that."""
+        deadline = time.monotonic() + seconds
+        while True:
+            try:
+                token = await self.token()
+            except login.LoginRejected:
+                return
+            except CommandError as error:
+                cause = f"revocation of the credential could not be confirmed: {error.lines[0]}"
+            else:
+                cause = f"Keystone still accepts the application credential {token.application_credential_id}"
+            if time.monotonic() >= deadline:
+                raise CommandError(f"after {seconds:g} s, {cause}")
+            await asyncio.sleep(_RETRY_SECONDS)

@@ -17,11 +17,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 import yaml
 
+from activities.api.documents import TOO_DEEP, LimitedComposer, LimitedDecoder, TooComplex, describe_mistake
+from activities.api.kinds import Kind
 from activities.clients import text_files
 from worker.cli.arguments import SHORT_NAMES
 from worker.cli.output.errors import print_stderr
-from workflows.api.documents import TOO_DEEP, LimitedComposer, LimitedDecoder, TooComplex, describe_mistake
-from workflows.api.kinds import Kind
 
 if TYPE_CHECKING:
     _SafeLoader = yaml.SafeLoader

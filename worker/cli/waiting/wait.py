@@ -7,19 +7,19 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from activities.api.conditions import READY
+from activities.api.kinds import Kind
+from activities.api.meta import Model, find_condition
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.arguments import OrderName, Selection, WaitGoal
-from worker.cli.cluster import lookup, orders, rotations
+from worker.cli.cluster import orders, rotations
 from worker.cli.cluster.clients import CliClients, describe_error
-from worker.cli.cluster.validation import validated_body
+from worker.cli.cluster.orders import validated_body
 from worker.cli.listing import selecting
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
-from workflows.api.kinds import Kind
-from workflows.api.meta import Model, find_condition
-from workflows.reconcile.conditions import READY
-from workflows.reconcile.order import OrderRef
 
 _POLL_SECONDS = 0.5
 _POLLED = 10
@@ -121,7 +121,7 @@ async def _resolve_orders(
 async def _prepare_wait(clients: CliClients, ref: OrderRef, goal: WaitGoal) -> _AwaitedOrder:
     if goal.condition:
         goal = goal._replace(condition=_condition_type(clients, ref.kind, goal.condition))
-    return _AwaitedOrder(ref, clients.kinds[ref.kind], await lookup.home(clients, ref), goal)
+    return _AwaitedOrder(ref, clients.kinds[ref.kind], await orders.home(clients, ref), goal)
 
 
 def _condition_type(clients: CliClients, kind: str, spelling: str) -> str:
@@ -185,7 +185,7 @@ async def _read_obstacle(clients: CliClients, order: _AwaitedOrder) -> str:
             return ""
         if order.uid:
             raise CommandError(f"{ref.workflow_id} was deleted")
-        raise await lookup.not_found_error(clients, ref)
+        raise await orders.not_found_error(clients, ref)
     raw = validated_body(order.kind, raw)
     if awaits_deletion and order.uid not in ("", raw["metadata"]["uid"]):
         # The UID has changed, so the awaited order was deleted, and this is a new one with the same name.

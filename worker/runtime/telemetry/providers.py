@@ -1,18 +1,16 @@
-"""Metrics behind /metrics, spans to an optional collector, and JSON logs.
-
-Metric names and labels are a public interface, so scope labels and `target_info` are disabled. Logs are not filtered
-for secrets: callers must never pass one to a logger.
-"""
+"""Metrics behind /metrics, spans to an optional collector, and JSON logs."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import re
+import socket
 import sys
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
+from http.client import HTTPConnection
 from typing import Any, TextIO
 
 from opentelemetry import metrics, trace
@@ -36,9 +34,54 @@ from temporalio.runtime import (
 )
 
 from worker.runtime.release import version
-from worker.runtime.telemetry.core_metrics import CoreMetrics
 from worker.runtime.telemetry.tracing import OrderAttribute
 from worker.settings import ConnectionSettings
+
+# -- the SDK's metrics -------------------------------------------------------------------------------------------------
+# Metrics of the Temporal SDK and of workflows, which the SDK's core serves on loopback.
+#
+# That page is appended to /metrics. The SDK's metric buffer would record every measurement again in Python, at a sixth
+# of the worker's cost.
+
+_HOST = "127.0.0.1"
+_LATENCY_BUCKETS = (0.005, 0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300)
+_BUCKETS = {"latency": _LATENCY_BUCKETS, "c5c3_pass_duration": _LATENCY_BUCKETS}
+"""Keyed by the end of the metric name, without its unit."""
+
+
+class CoreMetrics:
+    """Collects the Temporal SDK's own metrics. Pass `config` to one `Runtime`, then read them with `text`."""
+
+    def __init__(self) -> None:
+        with socket.socket() as free:
+            free.bind((_HOST, 0))
+            self._port: int = free.getsockname()[1]
+
+    @property
+    def config(self) -> PrometheusConfig:
+        return PrometheusConfig(
+            f"{_HOST}:{self._port}",
+            counters_total_suffix=True,
+            unit_suffix=True,
+            durations_as_seconds=True,
+            histogram_bucket_overrides=_BUCKETS,
+        )
+
+    def text(self) -> bytes:
+        """Returns the metrics in Prometheus text format. Blocks for about a millisecond."""
+        connection = HTTPConnection(_HOST, self._port, timeout=3)
+        try:
+            connection.request("GET", "/metrics")
+            return connection.getresponse().read()
+        finally:
+            connection.close()
+
+
+# -- providers ---------------------------------------------------------------------------------------------------------
+# Metrics behind /metrics, spans to an optional collector, and JSON logs.
+#
+# Metric names and labels are a public interface, so scope labels and `target_info` are disabled. Logs are not filtered
+# for secrets: callers must never pass one to a logger.
 
 _REPEAT_SECONDS = 60.0
 _TEMPORAL_EXTRAS = (

@@ -21,8 +21,8 @@ from temporalio.api.common.v1 import Payload
 from temporalio.converter import PayloadConverter
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
+from activities.api.order import OrderRef
 from worker.runtime.telemetry.tracing_workflow import HEADER, WorkflowTracing
-from workflows.reconcile.order import OrderRef
 
 ORDER = "c5c3.order"
 """The attribute by which all spans of an order are found. Its value is the workflow id."""

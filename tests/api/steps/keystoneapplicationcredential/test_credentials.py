@@ -8,11 +8,11 @@ from datetime import datetime
 
 import pytest
 
+from activities.api.kinds import SECRET
 from tests.support import reference_orders as given
 from tests.support.steps.credentials import ID, valid
 from tests.support.tenants import CREDENTIAL, READY, ROLE, Child, Order, Tenant, ago, encoded, hours
 from tests.support.world import TARGET
-from workflows.api.kinds import SECRET
 
 
 @pytest.fixture

@@ -12,15 +12,15 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
+from activities.api.kinds import LEASE
+from activities.api.order import OrderRef
+from activities.api.payloads import StepInput
 from activities.clients.kube.clusters import Clusters
-from activities.projection import projection
+from activities.engine import projection
+from activities.kinds.keystoneproject import manifests, reasons
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
 from tests.support.world import REGISTRATIONS, World, retried, run
-from workflows.api.kinds import LEASE
-from workflows.keystoneproject import manifests, reasons
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import StepInput
 
 pytestmark = [pytest.mark.real_server, pytest.mark.row("P14")]
 

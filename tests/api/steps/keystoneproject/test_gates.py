@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, SECRET
+from activities.api.payloads import LifecycleState
+from activities.kinds.keystoneproject import reasons
+from activities.kinds.keystoneproject.kind import KIND
 from tests.support.audit import Audit, writes
 from tests.support.world import TARGET, World, run
-from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, SECRET
-from workflows.keystoneproject import reasons
-from workflows.keystoneproject.kind import KIND
-from workflows.reconcile.payloads import LifecycleState
 
 
 @pytest.mark.row("P06")

@@ -12,10 +12,17 @@ from typing import Any
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, Kind
+from activities.api.naming import ownership_labels
+from activities.api.order import OrderRef
+from activities.api.payloads import TRANSPORT_RETRY_FAILED
+from activities.api.verdict import Outcome, Verdict
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
-from activities.projection.writes import apply_onto
+from activities.engine.projection import apply_onto
+from activities.keystone.korc import UNLATCHED_AT
+from activities.kinds.keystoneproject import manifests, reasons
 from tests.support.audit import Audit, writes
 from tests.support.fakes import korc_status as words
 from tests.support.hooks import Call, Meddled
@@ -23,13 +30,6 @@ from tests.support.runner import Runner
 from tests.support.things import project_manifests
 from tests.support.waiting import next_second, until
 from tests.support.world import REGISTRATIONS, World, retried, run
-from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, Kind
-from workflows.keystone.korc import UNLATCHED_AT
-from workflows.keystoneproject import manifests, reasons
-from workflows.reconcile.naming import ownership_labels
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import TRANSPORT_RETRY_FAILED
-from workflows.reconcile.verdict import Outcome, Verdict
 
 pytestmark = pytest.mark.usefixtures("short_lingering")
 

@@ -11,16 +11,16 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.controlplane import PAUSED
+from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, SECRET
+from activities.api.payloads import MOVED, PollInput
+from activities.api.times import rfc3339
+from activities.kinds.keystoneproject.quotas import RECORD
 from deploy.local.authority import authority
 from tests.support.fakes import openstack
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL
 from tests.support.runner import Runner
 from tests.support.world import TARGET, run
-from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, SECRET
-from workflows.keystoneproject.quotas import RECORD
-from workflows.reconcile.payloads import MOVED, PollInput
-from workflows.reconcile.times import rfc3339
 
 pytestmark = pytest.mark.usefixtures("short_lingering")
 

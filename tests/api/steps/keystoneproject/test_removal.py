@@ -11,21 +11,21 @@ from typing import Any
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
+from activities.api.naming import ownership_labels
+from activities.api.order import OrderRef
+from activities.api.payloads import FINISHED, RemovalOutcome
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.clusters import Clusters
+from activities.keystone import membership
+from activities.kinds.keystoneproject import manifests
+from activities.kinds.keystoneproject.kind import KIND
 from tests.support.audit import Audit, writes
 from tests.support.fakes import korc_status as words
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
 from tests.support.waiting import next_second
 from tests.support.world import REGISTRATIONS, TARGET, World, retried, run
-from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
-from workflows.keystone import membership
-from workflows.keystoneproject import manifests
-from workflows.keystoneproject.kind import KIND
-from workflows.reconcile.naming import ownership_labels
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import FINISHED, RemovalOutcome
 
 pytestmark = pytest.mark.usefixtures("short_lingering")
 

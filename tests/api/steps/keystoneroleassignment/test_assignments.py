@@ -6,12 +6,12 @@ import uuid
 
 import pytest
 
+from activities.api.payloads import FINISHED
 from tests.support import reference_orders as given
 from tests.support.fakes.korc_status import REFUSED
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, Tenant
 from tests.support.waiting import next_second
 from tests.support.world import TARGET
-from workflows.reconcile.payloads import FINISHED
 
 
 @pytest.mark.row("R02")

@@ -9,8 +9,13 @@ from typing import Any
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import CONTROL_PLANE, SECRET, SECRET_STORE
+from activities.api.order import OrderRef
+from activities.api.payloads import RotationRequest, StepInput
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
+from activities.keystone.logins.passwords import GENERATION
+from activities.kinds.keystoneservice import delivery
 from tests.support.fakes.rules import MAIN
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
@@ -18,11 +23,6 @@ from tests.support.services import ACCOUNT, Registered
 from tests.support.steps.accounts import nudge, password
 from tests.support.waiting import until
 from tests.support.world import retried, run
-from workflows.api.kinds import CONTROL_PLANE, SECRET, SECRET_STORE
-from workflows.keystoneservice.delivering import delivery
-from workflows.logins.passwords import GENERATION
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import RotationRequest, StepInput
 
 pytestmark = pytest.mark.usefixtures("short_lingering")
 

@@ -8,13 +8,12 @@ from datetime import timedelta
 
 import pytest
 
+from activities.api.kinds import KEYSTONE_SERVICE, KORC_USER, LEASE
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
+from activities.keystone import probing
+from activities.kinds.keystoneservice import delivery, manifests
 from tests.support.services import ACCOUNT, CATALOG, Registered
-from workflows.api.kinds import KEYSTONE_SERVICE, KORC_USER, LEASE
-from workflows.keystone.provision import probing
-from workflows.keystoneservice import manifests
-from workflows.keystoneservice.delivering import delivery
-from workflows.reconcile.order import OrderRef
 
 pytestmark = [pytest.mark.row("S13"), pytest.mark.usefixtures("short_lingering")]
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from activities.projection import projection
+from activities.api.kinds import EXTERNAL_SECRET
+from activities.api.order import OrderRef
+from activities.delivery.backup import PREFLIGHT
+from activities.engine import projection
+from activities.kinds.keystoneservice import delivery
 from tests.support.services import Registered
 from tests.support.steps.accounts import nudge, password
-from workflows.api.kinds import EXTERNAL_SECRET
-from workflows.delivery.external_secrets import PREFLIGHT
-from workflows.keystoneservice.delivering import delivery
-from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.row("A12")
 

@@ -9,19 +9,19 @@ from copy import deepcopy
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, PUSH_SECRET, Kind
+from activities.api.order import OrderRef
+from activities.api.payloads import LifecycleState
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.clusters import Clusters
-from activities.orders.activities import OrderActivities
+from activities.engine.activities import OrderActivities
+from activities.keystone.logins.passwords import GENERATION
+from activities.kinds.keystoneservice.kind import KIND
 from tests.support.audit import Audit, writes
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
 from tests.support.services import CATALOG, Registered
 from tests.support.world import REGISTRATIONS, run
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, PUSH_SECRET, Kind
-from workflows.keystoneservice.kind import KIND
-from workflows.logins.passwords import GENERATION
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import LifecycleState
 
 pytestmark = pytest.mark.usefixtures("short_lingering")
 

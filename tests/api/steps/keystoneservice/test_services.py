@@ -10,16 +10,7 @@ from typing import Any
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.clients.errors import ClusterError
-from activities.clients.kube.cluster import Object
-from activities.projection import projection
-from tests.support.audit import Audit, writes
-from tests.support.hooks import Call, Meddled
-from tests.support.kinds import KINDS
-from tests.support.services import ACCOUNT, CATALOG, Registered
-from tests.support.waiting import until
-from tests.support.world import NAMESPACE, run, run_attempt
-from workflows.api.kinds import (
+from activities.api.kinds import (
     CONTROL_PLANE,
     EXTERNAL_SECRET,
     KEYSTONE_SERVICE,
@@ -28,13 +19,21 @@ from workflows.api.kinds import (
     SECRET,
     SECRET_STORE,
 )
-from workflows.api.orders.keystoneservice import Catalog
-from workflows.keystone.declared import DOMAINS
-from workflows.keystoneservice import manifests, sweep
-from workflows.keystoneservice.delivering import delivery
-from workflows.keystoneservice.kind import KIND
-from workflows.logins.passwords import GENERATION
-from workflows.reconcile.order import OrderRef
+from activities.api.order import OrderRef
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Object
+from activities.engine import projection
+from activities.keystone.declared import DOMAINS
+from activities.keystone.logins.passwords import GENERATION
+from activities.kinds.keystoneservice import delivery, manifests, sweep
+from activities.kinds.keystoneservice.kind import KIND
+from activities.kinds.keystoneservice.spec import Catalog
+from tests.support.audit import Audit, writes
+from tests.support.hooks import Call, Meddled
+from tests.support.kinds import KINDS
+from tests.support.services import ACCOUNT, CATALOG, Registered
+from tests.support.waiting import until
+from tests.support.world import NAMESPACE, run, run_attempt
 
 pytestmark = pytest.mark.usefixtures("short_lingering")
 

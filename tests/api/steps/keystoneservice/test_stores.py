@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.child import Child
+from activities.api.kinds import PUSH_SECRET, SECRET, SECRET_STORE
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
-from activities.delivery import stores
+from activities.delivery.steps import stores
 from tests.support.hooks import Call, Meddled
 from tests.support.services import Registered
 from tests.support.world import NAMESPACE, World
-from workflows.api.child import Child
-from workflows.api.kinds import PUSH_SECRET, SECRET, SECRET_STORE
 
 STORE = "openbao-tenant-store"
 NO_CERTIFICATE = 'could not get secrets client for store x: cannot get Kubernetes secret "tls": secrets "tls" not found'

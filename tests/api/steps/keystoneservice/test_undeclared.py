@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.kinds import EXTERNAL_SECRET, KEYSTONE_SERVICE, KORC_ROLE, KORC_USER, PUSH_SECRET, SECRET
+from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
+from activities.kinds.keystoneservice import delivery, manifests
 from tests.support.services import ACCOUNT, Registered
 from tests.support.world import run
-from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_SERVICE, KORC_ROLE, KORC_USER, PUSH_SECRET, SECRET
-from workflows.keystoneservice import manifests
-from workflows.keystoneservice.delivering import delivery
-from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.usefixtures("short_lingering")
 

@@ -14,20 +14,7 @@ import pytest
 import pytest_asyncio
 from temporalio.exceptions import ApplicationError
 
-from activities.clients.errors import ClusterError, NotServed, OpenBaoError, UsersNotRevoked
-from activities.clients.kube.cluster import Cluster
-from activities.clients.kube.clusters import Clusters
-from activities.kinds.mariadbdatabase import context
-from tests.support.audit import Audit, writes
-from tests.support.databases import Ordering
-from tests.support.fakes.conditions import set_ready
-from tests.support.fakes.keystone import SOMEBODY
-from tests.support.fakes.mariadb import Schema
-from tests.support.hooks import Call, Meddled
-from tests.support.runner import Runner
-from tests.support.waiting import until
-from tests.support.world import CRD, REGISTRATIONS, TARGET, World, definition, run
-from workflows.api.kinds import (
+from activities.api.kinds import (
     CERTIFICATE,
     CONTROL_PLANE,
     DATABASE,
@@ -40,12 +27,25 @@ from workflows.api.kinds import (
     SERVICE_ACCOUNT,
     Kind,
 )
-from workflows.api.openbao import CLIENT, OpenBaoAddress
-from workflows.delivery.secret import delivered_name
-from workflows.mariadbdatabase import manifests, reasons
-from workflows.mariadbdatabase.kind import KIND
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OPENBAO, LifecycleState
+from activities.api.openbao import CLIENT, OpenBaoAddress
+from activities.api.order import OrderRef
+from activities.api.payloads import OPENBAO, LifecycleState
+from activities.clients.errors import ClusterError, NotServed, OpenBaoError, UsersNotRevoked
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import Clusters
+from activities.delivery.secret import delivered_name
+from activities.kinds.mariadbdatabase import manifests, reasons
+from activities.kinds.mariadbdatabase.kind import KIND
+from activities.kinds.mariadbdatabase.steps import context
+from tests.support.audit import Audit, writes
+from tests.support.databases import Ordering
+from tests.support.fakes.conditions import set_ready
+from tests.support.fakes.keystone import SOMEBODY
+from tests.support.fakes.mariadb import Schema
+from tests.support.hooks import Call, Meddled
+from tests.support.runner import Runner
+from tests.support.waiting import until
+from tests.support.world import CRD, REGISTRATIONS, TARGET, World, definition, run
 
 
 @pytest_asyncio.fixture

@@ -15,11 +15,11 @@ import time
 from pathlib import Path
 from typing import Any
 
+from activities.api.openbao import OpenBaoAddress
 from activities.clients.kube.clusters import connect_management, connect_target
 from activities.clients.openbao.sessions import OpenBao
 from tests.support.fakes.scripted_openbao import NAME
 from worker.cli.cluster import kubeconfig
-from workflows.api.openbao import OpenBaoAddress
 
 WRITES = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TMPFILE
 

@@ -14,11 +14,11 @@ import pytest_asyncio
 import yaml
 from aiohttp import web
 
+from activities.api.kinds import KORC_PROJECT, Kind
 from activities.clients.kube import clusters
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import REGISTRATION_LABEL, Clusters, connect_target
 from tests.support import clock
-from workflows.api.kinds import KORC_PROJECT, Kind
 
 
 @dataclass

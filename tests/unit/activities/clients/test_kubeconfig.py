@@ -12,6 +12,7 @@ import pytest
 import yaml
 from cryptography.hazmat.primitives import serialization
 
+from activities.api.kinds import KEYSTONE_PROJECT
 from activities.clients.errors import ClusterError
 from activities.clients.kube import kubeconfig, transport
 from activities.clients.kube.cluster import Cluster, Object
@@ -31,7 +32,6 @@ from tests.support.fakes.scripted_openbao import ScriptedOpenBao, serving
 from tests.support.kubeconfigs import TOKEN, config, encoded, logs_in, target
 from watcher.settings import WatcherSettings
 from watcher.uninstall import orders_left
-from workflows.api.kinds import KEYSTONE_PROJECT
 
 
 @pytest.fixture(scope="module")

@@ -10,11 +10,12 @@ from contextlib import aclosing, asynccontextmanager
 
 import pytest
 
+from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, SECRET
 from activities.clients import slots
 from activities.clients.errors import ClusterError, ImplausibleResponse, ListTooLarge
-from activities.clients.kube import bodies, connection, documents, lists, reads, responses
+from activities.clients.kube import bodies, connection, reads, transport
+from activities.clients.kube.bodies import MIB
 from activities.clients.kube.cluster import Cluster
-from activities.clients.kube.documents import MIB
 from activities.clients.kube.other_planes import list_in_plane_namespaces
 from activities.clients.kube.reads import SharedReads
 from activities.clients.kube.target import TargetCluster
@@ -33,7 +34,6 @@ from tests.support.fakes.misbehaving_apiserver import (
     streaming,
 )
 from tests.support.fakes.scripted_apiserver import client
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, SECRET
 
 ETCD_BYTES = 3 * MIB // 2
 
@@ -194,7 +194,7 @@ async def test_any_object_that_etcd_stores_is_read_and_little_of_it_is_kept(name
         answer = await REQUESTS[name](cluster)
     body = answer[0]["object"] if name == "watch" else answer.get("items", [answer])[0]
     assert secret()["metadata"].items() <= body["metadata"].items()
-    assert documents.size_of(body) <= documents.KEPT_BYTES
+    assert bodies.size_of(body) <= bodies.KEPT_BYTES
 
 
 @pytest.mark.parametrize(
@@ -203,17 +203,17 @@ async def test_any_object_that_etcd_stores_is_read_and_little_of_it_is_kept(name
 def test_estimate_is_about_the_memory_that_the_parsed_form_takes(piece):
     tracemalloc.start()
     try:
-        parsed = documents.parse(b'{"a": [%s]}' % b",".join([piece] * 2000))
+        parsed = bodies.parse(b'{"a": [%s]}' % b",".join([piece] * 2000))
         used, _ = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
-    assert 0.9 * used < documents.size_of(parsed) < 2.5 * used
+    assert 0.9 * used < bodies.size_of(parsed) < 2.5 * used
 
 
 @clock.virtual
 async def test_large_controlplane_is_kept_whole():
     plane = {**secret(), "spec": {"namespaceAssignments": [{"namespace": f"n{n}"} for n in range(40_000)]}}
-    assert documents.size_of(plane) > documents.KEPT_BYTES
+    assert bodies.size_of(plane) > bodies.KEPT_BYTES
     async with connected(sending(plane)) as (_, cluster):
         assert await cluster.get(CONTROL_PLANE, "team", "s0") == plane
 
@@ -250,7 +250,7 @@ async def test_deletion_of_many_large_objects_succeeds_although_its_response_is_
 )
 @clock.virtual
 async def test_list_without_an_end_is_rejected(limit, value, behavior, requests, monkeypatch):
-    monkeypatch.setattr(lists, limit, value)
+    monkeypatch.setattr(reads, limit, value)
     async with connected(behavior) as (server, cluster):
         with pytest.raises(ImplausibleResponse, match="the list does not end"):
             await cluster.list(SECRET)
@@ -260,8 +260,8 @@ async def test_list_without_an_end_is_rejected(limit, value, behavior, requests,
 @clock.virtual
 async def test_long_list_keeps_every_object_without_its_padding(monkeypatch):
     monkeypatch.setattr(bodies, "MOST_BYTES", MIB)
-    monkeypatch.setattr(lists, "WHOLE_BYTES", MIB)
-    monkeypatch.setattr(lists, "MOST_COLLECTED_BYTES", 4 * MIB)
+    monkeypatch.setattr(reads, "WHOLE_BYTES", MIB)
+    monkeypatch.setattr(reads, "MOST_COLLECTED_BYTES", 4 * MIB)
     annotations = {"padding": "a" * 200_000, "c5c3.io/paused": "true"}
     async with connected(paging(lambda n: secret(n, annotations=annotations, managedFields=[]), 60)) as (_, cluster):
         items = (await cluster.list(SECRET))["items"]
@@ -271,7 +271,7 @@ async def test_long_list_keeps_every_object_without_its_padding(monkeypatch):
 
 @clock.virtual
 async def test_unknown_fields_of_a_target_clusters_orders_count_toward_the_limit_of_a_list(monkeypatch):
-    monkeypatch.setattr(lists, "MOST_COLLECTED_BYTES", 8 * MIB)
+    monkeypatch.setattr(reads, "MOST_COLLECTED_BYTES", 8 * MIB)
     behavior = paging(lambda number: {**secret(number), "unknown": "a" * 10_000}, 1000)
     async with connected(behavior, "edge", TargetCluster) as (_, cluster):
         with pytest.raises(ListTooLarge):
@@ -280,7 +280,7 @@ async def test_unknown_fields_of_a_target_clusters_orders_count_toward_the_limit
 
 @clock.virtual
 async def test_objects_in_a_tenants_namespace_do_not_count_toward_a_list_of_the_planes_objects(monkeypatch):
-    monkeypatch.setattr(lists, "MOST_COLLECTED_BYTES", MIB // 4)
+    monkeypatch.setattr(reads, "MOST_COLLECTED_BYTES", MIB // 4)
     secrets = paging(lambda number: secret(number, namespace="openstack" if number == 700 else "team"), 1000)
 
     async def behavior(request):
@@ -292,8 +292,8 @@ async def test_objects_in_a_tenants_namespace_do_not_count_toward_a_list_of_the_
 
 @clock.virtual
 async def test_long_lists_of_a_target_cluster_are_limited_and_read_one_after_another(monkeypatch):
-    monkeypatch.setattr(lists, "WHOLE_BYTES", 0)
-    monkeypatch.setattr(lists, "MOST_COLLECTED_BYTES", 2 * MIB)
+    monkeypatch.setattr(reads, "WHOLE_BYTES", 0)
+    monkeypatch.setattr(reads, "MOST_COLLECTED_BYTES", 2 * MIB)
     async with connected(paging(secret, 5000), "edge") as (server, cluster):
         results = await asyncio.gather(cluster.list(SECRET, "a"), cluster.list(SECRET, "b"), return_exceptions=True)
     assert [type(result) for result in results] == [ListTooLarge, ListTooLarge]
@@ -392,7 +392,7 @@ async def test_error_quotes_little_of_a_status_whatever_its_shape(name, fields):
         with pytest.raises(ClusterError) as failed:
             await REQUESTS[name](cluster)
     assert (failed.value.status, failed.value.reason) == (500, "")
-    assert len(str(failed.value)) < responses.MOST_QUOTED + 100
+    assert len(str(failed.value)) < transport.MOST_QUOTED + 100
 
 
 async def test_cookies_are_not_kept():

@@ -22,9 +22,11 @@ import pytest
 from opentelemetry import trace
 from prometheus_client.parser import text_string_to_metric_families
 
+from activities.api.openbao import OpenBaoAddress
 from activities.clients.errors import OpenBaoError, UsersNotRevoked
 from activities.clients.openbao.connection import _describe_cause, build_tls_context
 from activities.clients.openbao.sessions import OpenBao
+from activities.kinds.mariadbdatabase.sql import create_script, role
 from deploy.local.authority import authority
 from deploy.openbao.bootstrap import Connection
 from tests.support.encodings import SAVED
@@ -40,9 +42,6 @@ from tests.support.fakes.scripted_openbao import (
     serving,
 )
 from tests.support.telemetry import Told
-from workflows.api.openbao import OpenBaoAddress
-from workflows.mariadbdatabase.schema import create_script
-from workflows.mariadbdatabase.users import role
 
 JWT = "eyJhbGciOi.the-jwt.signature"
 

@@ -11,13 +11,13 @@ import pytest
 from aiohttp import web
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import KEYSTONE_PROJECT, SECRET
 from activities.clients.errors import ClusterError, Overloaded
-from activities.step.errors import as_application_errors
+from activities.engine.errors import as_application_errors
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import refusal, saying, serving, silent
 from tests.support.watcher.objects import order
 from watcher.program import raise_file_limit
-from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
 
 
 def busy(retry_after: str, code: int = 429, message: str = "") -> web.Response:

@@ -13,16 +13,16 @@ from pathlib import Path
 
 import pytest
 
+from activities.api.kinds import KEYSTONE_PROJECT
 from activities.clients.errors import ClusterError
+from activities.clients.kube import connection
 from activities.clients.kube import plugin as plugins
-from activities.clients.kube import renewal
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig, connect_management
 from tests import ROOT
 from tests.support.fakes.scripted_openbao import ScriptedOpenBao, serving
 from tests.support.kubeconfigs import TOKEN, config, encoded, logs_in
 from tests.support.plugins import PROMPT, VERSION, Plugin, in_terminal
-from workflows.api.kinds import KEYSTONE_PROJECT
 
 LOG_IN = """
 import asyncio, json, pathlib, sys
@@ -102,8 +102,8 @@ async def test_clients_share_one_plugin_run_until_its_credentials_expire(
 async def test_plugin_is_not_rerun_for_each_rejected_request(
     server: ScriptedOpenBao, plugin: Plugin, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(renewal, "PAUSE_SECONDS", 0)
-    monkeypatch.setattr(renewal, "PLUGIN_PAUSE_SECONDS", 3600)
+    monkeypatch.setattr(connection, "PAUSE_SECONDS", 0)
+    monkeypatch.setattr(connection, "PLUGIN_PAUSE_SECONDS", 3600)
     server.answer(f"GET {KEYSTONE_PROJECT.path('a', 'b')}", 401, {"kind": "Status", "reason": "Unauthorized"})
     cluster = await connect_management(saved(plugin, config(server, user=plugin.user())))
     for _ in range(3):

@@ -10,10 +10,10 @@ from datetime import timedelta
 import pytest
 from temporalio.testing import ActivityEnvironment
 
+from activities.api.kinds import CONTROL_PLANE, Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.apiserver import FakeApiServer
-from workflows.api.kinds import CONTROL_PLANE, Kind
 
 PLANE = (CONTROL_PLANE, "openstack", "cp")
 

@@ -14,8 +14,9 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
+from activities.api.kinds import KEYSTONE_PROJECT
 from activities.clients.errors import ClusterError
-from activities.clients.kube import connection, renewal
+from activities.clients.kube import connection
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import REGISTRATION_LABEL, Clusters, connect_management
 from activities.clients.kube.transport import Transport
@@ -24,7 +25,6 @@ from tests.support import clock
 from tests.support.command_line import closed_port
 from tests.support.fakes.scripted_openbao import serving
 from tests.support.kubeconfigs import config, encoded
-from workflows.api.kinds import KEYSTONE_PROJECT
 
 
 class Server:
@@ -105,7 +105,7 @@ async def test_a_cluster_login_that_is_still_refused_after_renewal_is_not_renewe
     assert server.renewals == 1
     assert cluster.connection.transport is first, "an unchanged source leaves the open connections alone"
     server.offered = "second"
-    await asyncio.sleep(renewal.PAUSE_SECONDS)
+    await asyncio.sleep(connection.PAUSE_SECONDS)
     assert await cluster.server_version() == "v1"
 
 
@@ -162,7 +162,7 @@ async def test_reread_cluster_registration_gives_a_new_token_but_may_not_run_a_p
 async def test_an_idle_client_is_usable_again_once_it_has_the_new_ca(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(renewal, "PAUSE_SECONDS", 0)
+    monkeypatch.setattr(connection, "PAUSE_SECONDS", 0)
     monkeypatch.setattr("activities.clients.kube.cluster._TRIAL_SECONDS", 60)
     former = {"certificate-authority-data": encoded(authority(tmp_path, "former").certificate.read_bytes())}
     file = tmp_path / "config"

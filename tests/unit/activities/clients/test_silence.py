@@ -11,13 +11,13 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import KEYSTONE_PROJECT
 from activities.clients.errors import ClusterError
 from activities.clients.kube import connection
 from activities.clients.kube.clusters import connect_management
-from activities.step.errors import as_application_errors
+from activities.engine.errors import as_application_errors
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import client, mute
-from workflows.api.kinds import KEYSTONE_PROJECT
 
 
 @clock.virtual

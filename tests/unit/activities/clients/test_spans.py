@@ -12,13 +12,13 @@ from aiohttp import ServerDisconnectedError, web
 from opentelemetry import trace
 from temporalio.testing import ActivityEnvironment
 
+from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.openbao import TAKEN
 from activities.clients.errors import StepError
 from activities.clients.openbao.sessions import OpenBao
-from activities.clients.spans import request_span
+from activities.clients.telemetry import request_span
 from tests.support.fakes import scripted_apiserver, scripted_openbao
 from tests.support.fakes.scripted_openbao import NAME, ROLE
-from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.api.openbao import TAKEN
 
 
 async def spans_of_a_step(told, request):

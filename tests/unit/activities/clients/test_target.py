@@ -7,8 +7,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from activities.api.kinds import KEYSTONE_PROJECT, MARIADB, NAMESPACE, SECRET
 from activities.clients.errors import ClusterError
-from activities.clients.kube import responses
+from activities.clients.kube import transport
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.target import TargetCluster
 from tests.support import clock, kubeconfigs
@@ -16,7 +17,6 @@ from tests.support.arbitrary_json import distorted
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.hooks import Validated
 from tests.support.watcher.objects import order
-from workflows.api.kinds import KEYSTONE_PROJECT, MARIADB, NAMESPACE, SECRET
 
 META = {"namespace": "team-a", "name": "one", "uid": "1", "resourceVersion": "5"}
 IMPOSTORS = [
@@ -128,7 +128,7 @@ def test_arbitrary_status_becomes_an_error_with_a_short_text():
         status = {"code": 403, "reason": "Forbidden", "message": "denied", "details": details}
         body = {key: distorted(dice, value, 0.3) for key, value in status.items()} | {"kind": "Status"}
         for error in (
-            responses.error_from_response("", dice.choice([404, 409, 500]), body),
-            responses.error_from_event("", body)[0],
+            transport.error_from_response("", dice.choice([404, 409, 500]), body),
+            transport.error_from_event("", body)[0],
         ):
             assert len(str(error)) < 2_100

@@ -8,11 +8,11 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from activities.api.kinds import KORC_PROJECT, KORC_USER, Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube import watches
 from activities.clients.kube.watches import Event, SharedWatches
 from tests.support import clock
-from workflows.api.kinds import KORC_PROJECT, KORC_USER, Kind
 
 PLACE = (KORC_PROJECT, "openstack")
 

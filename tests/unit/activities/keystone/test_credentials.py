@@ -10,12 +10,34 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.delivery import stores
-from activities.delivery.backup import with_values
-from activities.keystone import credentials, logins, removal
-from activities.kinds import keystoneapplicationcredential, keystoneroleassignment
-from activities.projection import claims
-from activities.step.context import StepContext
+from activities.api.children import REQUESTED
+from activities.api.controlplane import PAUSED
+from activities.api.decision import reference
+from activities.api.kinds import (
+    CLUSTER_SECRET_STORE,
+    KORC_APPLICATION_CREDENTIAL,
+    KORC_DOMAIN,
+    KORC_KEYSTONE_GROUP,
+    KORC_USER,
+    PUSH_SECRET,
+    SECRET,
+)
+from activities.api.naming import CLAIMS
+from activities.api.payloads import RotationRequest
+from activities.api.requests import ROTATE, ROTATE_NOW
+from activities.api.rotation import DELIVERED_EXPIRY
+from activities.api.secret import LoginSecretSpec
+from activities.delivery.removal import RELEASED
+from activities.delivery.steps import stores
+from activities.delivery.steps.secrets import with_values
+from activities.engine import claims
+from activities.engine.context import StepContext
+from activities.keystone.logins.clouds import NOT_PUBLISHED
+from activities.keystone.logins.passwords import GENERATION
+from activities.keystone.revocation import LOGIN
+from activities.keystone.steps import credentials, logins, removal
+from activities.kinds.keystoneapplicationcredential import steps
+from activities.kinds.keystoneroleassignment import steps as keystoneroleassignment
 from tests.support import clock
 from tests.support.decisions.objects import ORDER, PLANE, imported, live, seen, unreported
 from tests.support.steps.contexts import context, put
@@ -27,27 +49,6 @@ from tests.support.stories.tenants import Tenants, reported, story_test
 from tests.support.tenants import prefix
 from tests.support.things import stopped
 from tests.support.world import run
-from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import (
-    CLUSTER_SECRET_STORE,
-    KORC_APPLICATION_CREDENTIAL,
-    KORC_DOMAIN,
-    KORC_KEYSTONE_GROUP,
-    KORC_USER,
-    PUSH_SECRET,
-    SECRET,
-)
-from workflows.api.requests import ROTATE, ROTATE_NOW
-from workflows.api.rotation import DELIVERED_EXPIRY
-from workflows.api.secret import LoginSecretSpec
-from workflows.children.manifests import REQUESTED
-from workflows.delivery.store import RELEASED
-from workflows.keystone.teardown.users_login import LOGIN
-from workflows.logins.delivery import NOT_PUBLISHED
-from workflows.logins.passwords import GENERATION
-from workflows.reconcile.naming import CLAIMS
-from workflows.reconcile.observed import reference
-from workflows.reconcile.payloads import RotationRequest
 from workflows.registry import REGISTRY
 
 
@@ -281,8 +282,8 @@ async def test_claimant_of_a_user_is_found_in_the_accounts_own_domain() -> None:
 @clock.virtual
 async def test_credential_of_a_missing_user_is_revoked_without_its_login(monkeypatch: pytest.MonkeyPatch) -> None:
     targets = AsyncMock(return_value={"user": [], "project": [Mock()], "role": []})
-    monkeypatch.setattr(keystoneapplicationcredential.references, "targets", targets)
-    assert await keystoneapplicationcredential._korc_login_for_teardown(context()) is None
+    monkeypatch.setattr(steps.references, "targets", targets)
+    assert await steps._korc_login_for_teardown(context()) is None
 
 
 @clock.virtual

@@ -7,12 +7,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from activities.lockout import passes
-from activities.lockout.activity import LockoutEnforcer
-from activities.lockout.passes import LockoutPassRunner
-from activities.orders.cluster_names import ClusterNames
-from activities.orders.lockouts import LockoutReader
-from activities.projection.errors import StepObsolete
+from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE
+from activities.api.removal import SWEPT_WITH
+from activities.engine.admission import LockoutReader
+from activities.engine.cluster_names import ClusterNames
+from activities.engine.errors import StepObsolete
+from activities.keystone.lookup import temporary_child, with_import_spec
+from activities.keystone.revocation import PROJECT_SUBSTITUTE
+from activities.lockout import steps
+from activities.lockout.steps import LockoutEnforcer, LockoutPassRunner
 from tests.support import clock
 from tests.support.decisions.databases import plane
 from tests.support.decisions.objects import ORDER, PLANE
@@ -24,10 +27,6 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, story_test
 from tests.support.tenants import prefix
 from tests.support.world import run
-from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE
-from workflows.children.removal import SWEPT_WITH
-from workflows.keystone.lookup import temporary_child, with_import_spec
-from workflows.keystone.teardown.revocation import PROJECT_SUBSTITUTE
 from workflows.registry import REGISTRY
 
 
@@ -98,7 +97,7 @@ async def test_pass_of_a_lockout_that_was_undone_meanwhile_revokes_nothing(story
 def test_lockout_prefers_the_plane_that_serves_the_kind() -> None:
     serving = plane()
     kind = SimpleNamespace(check_gates=lambda candidate: None if candidate is serving else "closed")
-    assert passes._plane_for(kind, [PLANE, serving]) is serving
+    assert steps._plane_for(kind, [PLANE, serving]) is serving
 
 
 @clock.virtual

@@ -11,8 +11,8 @@ import pytest
 
 from activities.clients.errors import ClusterError
 from tests import ROOT
+from worker.cli.doctor import permissions
 from worker.cli.doctor.check import CheckState
-from worker.cli.doctor.installation import aggregation
 
 ESO, GENERATORS = "external-secrets.io", "generators.external-secrets.io"
 KORC, MARIADB = "openstack.k-orc.cloud", "k8s.mariadb.com"
@@ -29,7 +29,7 @@ def role(*rules, name="extra", **aggregates):
 
 
 async def warnings(*roles):
-    checks = await aggregation.checks(SimpleNamespace(list=AsyncMock(return_value={"items": roles})))
+    checks = await permissions.check_aggregation(SimpleNamespace(list=AsyncMock(return_value={"items": roles})))
     return [check for check in checks if check.state is CheckState.WARN]
 
 
@@ -95,7 +95,7 @@ async def test_check_is_skipped_only_without_permission_to_list_roles():
     def failing(status):
         return SimpleNamespace(list=AsyncMock(side_effect=ClusterError("list", status, "", "")))
 
-    (check,) = await aggregation.checks(failing(403))
+    (check,) = await permissions.check_aggregation(failing(403))
     assert check.skipped
     with pytest.raises(ClusterError):
-        await aggregation.checks(failing(500))
+        await permissions.check_aggregation(failing(500))

@@ -6,16 +6,16 @@ import shlex
 
 import pytest
 
+from activities.api.controlplane import ControlPlane
+from worker.cli.doctor import assignments
 from worker.cli.doctor.check import CheckState
-from worker.cli.doctor.plane import allowed_roles
 from worker.cli.output.errors import CommandError
 from worker.cli.plane import roles
-from workflows.api.controlplane import ControlPlane
 
 
 def checks(*entries):
     plane = {"metadata": {"namespace": "cloud", "name": "cp"}, "spec": {"namespaceAssignments": entries}}
-    return allowed_roles.checks(ControlPlane.model_validate(plane))
+    return assignments.check_allowed_roles(ControlPlane.model_validate(plane))
 
 
 @pytest.mark.parametrize("role", ["admin", "service", "Admin", "SERVICE", "ádmin", "admin "])

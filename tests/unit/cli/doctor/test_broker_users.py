@@ -12,18 +12,18 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer as Server
 
+from activities.api.children import REVOKED, ChildManifests
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError
+from activities.kinds.rabbitmqvhost.bus import MANAGEMENT_URL
+from activities.kinds.rabbitmqvhost.topology import STRAY, TAG, USER, Topology, marks
 from tests.support.command_line import closed_port
 from tests.support.fakes.apiserver import FakeApiServer, plural_of
-from worker.cli.doctor.plane import planes
-from worker.cli.doctor.plane.brokers import BrokerRef
+from worker.cli.doctor import planes
+from worker.cli.doctor.brokers import BrokerRef
 from worker.cli.output import show
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
-from workflows.children.manifests import REVOKED, ChildManifests
-from workflows.rabbitmqvhost.cluster import MANAGEMENT_URL
-from workflows.rabbitmqvhost.topology import STRAY, TAG, USER, Topology, marks
-from workflows.reconcile.order import OrderRef
 
 
 @dataclass

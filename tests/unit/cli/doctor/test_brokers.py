@@ -8,11 +8,11 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer as Server
 
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import RABBITMQ_VHOST, SECRET
+from activities.kinds.rabbitmqvhost.bus import MANAGEMENT_URL
 from worker.cli.cluster.orders import order_of
-from worker.cli.doctor.plane import brokers
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import RABBITMQ_VHOST, SECRET
-from workflows.rabbitmqvhost.cluster import MANAGEMENT_URL
+from worker.cli.doctor import brokers
 
 PLANE = ControlPlane.model_validate(
     {
@@ -56,7 +56,7 @@ async def test_doctor_reports_a_broker_alarm_only_if_the_broker_itself_reports_o
     app = web.Application()
     app.router.add_get("/api/health/checks/alarms", alarms)
     async with Server(app) as server:
-        (check,) = await brokers.checks(WithBroker({MANAGEMENT_URL: str(server.make_url("/"))}), PLANE, [VHOST])
+        (check,) = await brokers.check_alarms(WithBroker({MANAGEMENT_URL: str(server.make_url("/"))}), PLANE, [VHOST])
     assert check.state.value == state
     assert text in check.text
 
@@ -64,10 +64,10 @@ async def test_doctor_reports_a_broker_alarm_only_if_the_broker_itself_reports_o
 async def test_outside_the_cluster_doctor_sends_no_password_to_the_brokers_in_cluster_address(monkeypatch):
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
     monkeypatch.setattr("activities.clients.rabbitmq.management", lambda *_: pytest.fail("the broker was asked"))
-    (check,) = await brokers.checks(WithBroker({}), PLANE, [VHOST])
+    (check,) = await brokers.check_alarms(WithBroker({}), PLANE, [VHOST])
     assert check.skipped
     assert "rabbitmq-diagnostics" in check.text
 
 
 async def test_a_broker_without_ordered_vhosts_is_not_asked_for_alarms():
-    assert await brokers.checks(WithBroker({}), PLANE, []) == []
+    assert await brokers.check_alarms(WithBroker({}), PLANE, []) == []

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.support.world import definition
-from worker.cli.doctor.installation import definitions
+from worker.cli.doctor import installation
 
 
 @pytest.mark.parametrize("dropped", [(), ("deletionPolicy",), ("deletionPolicy", "existing")])
@@ -17,6 +17,6 @@ async def test_doctor_names_the_fields_that_the_crd_lacks(dropped):
     async def schemas(_kind):
         return {"io.c5c3.v1alpha1.KeystoneProject": schema}
 
-    warnings = await definitions.outdated_crd_warnings(SimpleNamespace(name="edge-1", schemas=schemas))
+    warnings = await installation.outdated_crd_warnings(SimpleNamespace(name="edge-1", schemas=schemas))
     assert len(warnings) == bool(dropped)
     assert all(f"spec.{field}" in warnings[0] for field in dropped)

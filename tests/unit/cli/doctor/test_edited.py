@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from activities.api.kinds import KORC_SERVICE
+from activities.api.naming import ownership_labels
 from tests.support.stories.entries import Entries
 from tests.support.stories.known import in_memory
 from tests.support.stories.targets import on_target, turns, write
 from worker.cli.cluster.orders import order_of
-from worker.cli.doctor.orders import edited
-from workflows.api.kinds import KORC_SERVICE
-from workflows.reconcile.naming import ownership_labels
+from worker.cli.doctor import orders
 from workflows.registry import REGISTRY
 
 story_test = in_memory(Entries)
@@ -23,7 +23,9 @@ async def entry_on_target(story):
 
 
 async def checks(story, ref):
-    return await edited.checks(story.admin, REGISTRY, [order_of(story.kind, ref.cluster, await story.world.live(ref))])
+    return await orders.check_edits(
+        story.admin, REGISTRY, [order_of(story.kind, ref.cluster, await story.world.live(ref))]
+    )
 
 
 @story_test

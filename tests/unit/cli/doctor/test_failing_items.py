@@ -8,15 +8,14 @@ from types import SimpleNamespace
 import pytest
 from temporalio.service import RPCError, RPCStatusCode
 
+from activities.api.kinds import CONTROL_PLANE
 from activities.clients.errors import ClusterError
 from tests.support.stories.tenants import story_test
 from worker.cli.cluster.orders import Order, OrderList
+from worker.cli.doctor import leftovers, planes
 from worker.cli.doctor.check import CheckState
-from worker.cli.doctor.installation.temporal import check_order_workflows
-from worker.cli.doctor.orders import leftovers
-from worker.cli.doctor.plane import planes, served_planes
+from worker.cli.doctor.temporal import check_order_workflows
 from worker.cli.revoke.plan import plan_revocation
-from workflows.api.kinds import CONTROL_PLANE
 from workflows.registry import REGISTRY
 
 
@@ -42,7 +41,7 @@ async def test_invalid_control_plane_is_named_with_its_field_and_the_others_are_
     invalid, *others = await planes.checks(story.world.clusters, [])
     assert (invalid.state, others) == (CheckState.FAIL, before)
     assert "other/broken is invalid: secretStoreRef" in invalid.text.replace("spec.", "")
-    assert await served_planes.checks(story.admin, None, datetime.now(UTC)) == []
+    assert await planes.check_served_planes(story.admin, None, datetime.now(UTC)) == []
     (orphans,) = await leftovers.check_orphaned_children(story.world.clusters, REGISTRY)
     assert orphans.state is CheckState.OK
 

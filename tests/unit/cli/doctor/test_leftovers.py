@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from activities.api.kinds import LEASE, SECRET
+from activities.api.naming import ownership_labels
+from activities.api.order import OrderRef
+from activities.kinds.keystoneservice.manifests import labels, prefix
 from tests.support.stories.tenants import story_test
-from worker.cli.doctor.orders import leftovers
-from workflows.api.kinds import LEASE, SECRET
-from workflows.keystoneservice.manifests import labels, prefix
-from workflows.reconcile.naming import ownership_labels
-from workflows.reconcile.order import OrderRef
+from worker.cli.doctor import leftovers
 from workflows.registry import REGISTRY
 
 

@@ -8,7 +8,7 @@ from aiohttp.test_utils import TestServer as Server
 
 from tests.support.command_line import closed_port
 from tests.support.fakes.scripted_openbao import proxy_without_backend, serving
-from worker.cli.doctor.plane import stores
+from worker.cli.doctor import stores
 
 
 async def test_connection_closed_during_the_handshake_is_a_warning_about_the_seal():

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.controlplane import ControlPlane, parse_plane
 from tests.support.stories.known import in_memory
 from tests.support.stories.projects import Projects
+from worker.cli.doctor import assignments
 from worker.cli.doctor.check import CheckState
-from worker.cli.doctor.plane import mistakes, quotas, spelling
-from workflows.api.controlplane import ControlPlane, parse_plane
 
 EXTERNAL = {"keystone": {"mode": "External"}}
 URLS = {"compute": "https://nova/v2.1", "volume": "https://cinder/v3"}
@@ -17,7 +17,11 @@ URLS = {"compute": "https://nova/v2.1", "volume": "https://cinder/v3"}
 def examined(entries, urls, services=EXTERNAL):
     spec = {"services": services, "namespaceAssignments": entries, "quotaEndpoints": urls}
     raw = {"metadata": {"namespace": "cloud", "name": "cp"}, "spec": spec}
-    return [*spelling.checks(raw), *quotas.checks(raw), *mistakes.checks(parse_plane(raw))]
+    return [
+        *assignments.check_spelling(raw),
+        *assignments.check_quotas(raw),
+        *assignments.check_mistakes(parse_plane(raw)),
+    ]
 
 
 def many(limits):
@@ -114,7 +118,7 @@ async def test_two_entries_that_give_one_project_different_values_are_reported(s
         first |= {"namespace": "maps", **allowed, "projectQuotas": {"atlas": {}}}
     second = {"namespace": "books", **allowed, "projectQuotas": {"atlas": {"compute": {"cores": cores}}}}
     raw = {"metadata": {"namespace": story.plane, "name": "cp"}, "spec": {"namespaceAssignments": [first, second]}}
-    checks = await quotas.project_checks(story.admin, [ControlPlane.model_validate(raw)])
+    checks = await assignments.project_checks(story.admin, [ControlPlane.model_validate(raw)])
     expected = f"compute.cores is 10 in {first['namespace']} of openstack/cp and 80 in books of openstack/cp"
     assert [check.text.endswith(expected) for check in checks] == [True] * is_reported
 
@@ -127,5 +131,5 @@ async def test_names_that_apply_to_no_project_are_reported(story):
     own = {"namespace": story.tenant, "projectQuotas": {name.upper(): {}, name: {}, "typo": {}}}
     other = {"namespace": "books", "projectQuotas": {name: {}}}
     raw = {"metadata": {"namespace": story.plane, "name": "cp"}, "spec": {"namespaceAssignments": [own, other]}}
-    (check,) = await quotas.project_checks(story.admin, [ControlPlane.model_validate(raw)])
+    (check,) = await assignments.project_checks(story.admin, [ControlPlane.model_validate(raw)])
     assert check.text.endswith(f"yet: {name!r} of {story.tenant}, 'typo' of {story.tenant}, {name!r} of books")

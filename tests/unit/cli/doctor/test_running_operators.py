@@ -8,17 +8,16 @@ from unittest import mock
 
 import pytest
 
+from activities.api.kinds import LEASE
 from tests.support.stories.databases import Databases
 from tests.support.stories.known import in_memory
-from worker.cli.cluster import workloads
-from worker.cli.doctor import doctor, versions
-from worker.cli.doctor.installation import management
+from worker.cli.cluster import reads
+from worker.cli.doctor import doctor, installation, versions
 from worker.cli.output.errors import CommandError
 from worker.cli.restore import restore
 from worker.runtime.installation import EXTERNAL, RUN, Installation
-from workflows.api.kinds import LEASE
 
-DEPLOYMENT = workloads.KINDS[0]
+DEPLOYMENT = reads.KINDS[0]
 story_test = in_memory(Databases)
 
 
@@ -73,7 +72,7 @@ async def test_doctor_names_take_over_after_a_rollback_to_the_single_pod(story, 
     settings = SimpleNamespace(operator_namespace="c5c3-system")
     clients = SimpleNamespace(clusters=mock.AsyncMock(return_value=story.world.clusters), settings=settings)
 
-    (watcher,) = await management._check_watcher(story.admin, "c5c3-system")
+    (watcher,) = await installation._check_watcher(story.admin, "c5c3-system")
     skipped = await doctor._skip_temporal(clients, installed)
 
     assert ("standalone.takeOver=true" in watcher.remedy) == names_it

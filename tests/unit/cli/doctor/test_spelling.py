@@ -8,7 +8,7 @@ import yaml
 from deploy.local.parts.crds import load
 from tests import ROOT
 from tests.support.pages import blocks
-from worker.cli.doctor.plane import spelling
+from worker.cli.doctor import assignments
 
 (EXAMPLE, *_) = blocks(ROOT / "docs" / "kinds" / "controlplane.md", "yaml")
 
@@ -24,7 +24,7 @@ from worker.cli.doctor.plane import spelling
     ],
 )
 def test_a_misspelt_field_is_reported_with_the_right_name(right, wrong, parent):
-    (check,) = spelling.checks(yaml.safe_load(EXAMPLE.text.replace(right, wrong)))
+    (check,) = assignments.check_spelling(yaml.safe_load(EXAMPLE.text.replace(right, wrong)))
     assert check.text == f"my-cloud/mine: the field {parent}.{wrong} is unknown, and has no effect"
     assert check.remedy == f"did you mean {right}?"
 
@@ -46,4 +46,4 @@ def test_no_field_of_the_crd_counts_as_misspelt():
     for spec in tried:
         keystone = spec.setdefault("services", {}).setdefault("keystone", {})
         keystone["mode"] = "External"
-        assert spelling.checks({"metadata": {"namespace": "my-cloud", "name": "mine"}, "spec": spec}) == []
+        assert assignments.check_spelling({"metadata": {"namespace": "my-cloud", "name": "mine"}, "spec": spec}) == []

@@ -10,12 +10,12 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from activities.api.times import rfc3339
 from activities.clients.errors import ClusterError
 from tests.support.command_line import given_options
 from worker.cli.cluster.orders import order_of
+from worker.cli.doctor import orders
 from worker.cli.doctor.check import CheckState
-from worker.cli.doctor.orders import restarts
-from workflows.reconcile.times import rfc3339
 from workflows.registry import REGISTRY
 
 NOW = datetime.now(UTC)
@@ -76,7 +76,7 @@ async def checks(ordered, *pods, written=0, error=None):
 
     clusters = SimpleNamespace(management=SimpleNamespace(pages=pages, list=secrets))
     reach = SimpleNamespace(clusters=AsyncMock(return_value=clusters), registry=REGISTRY)
-    return await restarts.checks(reach, [ordered])
+    return await orders.check_restarts(reach, [ordered])
 
 
 async def warnings(*given, **options):

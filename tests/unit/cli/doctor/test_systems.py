@@ -7,12 +7,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from rich.console import Console
 
+from activities.api import kinds
+from activities.api.controlplane import ControlPlane
 from worker.cli.cluster.orders import order_of
+from worker.cli.doctor import orders, systems
 from worker.cli.doctor.check import Diagnosis
 from worker.cli.doctor.doctor import print_report
-from worker.cli.doctor.orders import deletions, systems
-from workflows.api import kinds
-from workflows.api.controlplane import ControlPlane
 
 DATABASE = {"clusterRef": {"name": "mariadb"}, "credentialsMode": "Dynamic"}
 INFRASTRUCTURE = {"database": DATABASE, "messaging": {"clusterRef": {"name": "rabbitmq"}}}
@@ -77,4 +77,4 @@ def test_long_deletion_is_a_failure_unless_its_tenant_holds_it(type_, reason, st
         deletionTimestamp=(datetime.now(UTC) - timedelta(hours=1)).isoformat(),
         finalizers=["c5c3.io/keystoneuser-teardown"],
     )
-    assert [check.state.value for check in deletions.check_stuck_deletions([deleted], 600)] == [state]
+    assert [check.state.value for check in orders.check_stuck_deletions([deleted], 600)] == [state]

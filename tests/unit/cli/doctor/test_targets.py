@@ -6,14 +6,14 @@ import base64
 
 import pytest
 
+from activities.api.kinds import KEYSTONE_PROJECT
 from activities.clients.errors import ClusterError
 from activities.clients.kube import clusters as registrations
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.steps import admission
 from worker.cli.cluster.orders import OrderList, order_of
+from worker.cli.doctor import targets
 from worker.cli.doctor.check import CheckState
-from worker.cli.doctor.installation import targets
-from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.registry import REGISTRY
 
 

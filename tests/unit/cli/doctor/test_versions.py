@@ -10,9 +10,8 @@ import pytest
 
 from tests.support.stack.stage import until
 from tests.support.worker.program import free_port
-from worker.cli.doctor import versions
+from worker.cli.doctor import stores, versions
 from worker.cli.doctor.check import CheckState
-from worker.cli.doctor.plane import stores
 
 
 @pytest.mark.parametrize(

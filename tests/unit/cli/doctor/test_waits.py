@@ -6,12 +6,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from activities.api.client import Rotated
+from activities.api.requests import ROTATE
 from worker.cli.act.rotate import RotationResult, exit_code
 from worker.cli.cluster.orders import Order, missed_turn, order_of
-from worker.cli.doctor.orders import waits
-from workflows.api.requests import ROTATE
+from worker.cli.doctor import orders as waits
 from workflows.registry import REGISTRY
-from workflows.run.results import Rotated
 
 FROZEN = (
     "some orders are frozen, because their ControlPlane does not allow them."
@@ -28,7 +28,7 @@ def warnings(*, declared=1, request="", reason="WaitingForUser", message=""):
         message=message, control_plane="openstack/cp", uid="uid", annotations={ROTATE: request}, raw=raw,
         reasons=(reason,),
     )  # fmt: skip
-    return " ".join(check.text for check in waits.checks([order], REGISTRY))
+    return " ".join(check.text for check in waits.check_waits([order], REGISTRY))
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_existing_project_that_is_not_allowed_is_reported_as_frozen():
     condition = {"type": "ProjectReady", "status": "False", "reason": "ProjectNotAllowed"}
     raw = {"metadata": {"name": "old", "namespace": "shop"}, "spec": {}, "status": {"conditions": [condition]}}
     order = order_of(REGISTRY.resources["KeystoneProject"], "management", raw)
-    assert [check.text for check in waits.checks([order], REGISTRY)] == [f"{FROZEN} KeystoneProject:shop/old"]
+    assert [check.text for check in waits.check_waits([order], REGISTRY)] == [f"{FROZEN} KeystoneProject:shop/old"]
 
 
 def test_failed_step_is_reported_with_its_own_cause_and_not_blamed_on_keystone():
@@ -79,7 +79,7 @@ def test_doctor_warns_of_a_database_that_only_the_platform_team_can_mend(reason,
     ]
     raw = {"metadata": {"name": "db", "namespace": "shop"}, "spec": {}, "status": {"conditions": conditions}}
     order = order_of(REGISTRY.resources["MariaDBDatabase"], "management", raw)
-    assert bool(waits.checks([order], REGISTRY)) == is_reported
+    assert bool(waits.check_waits([order], REGISTRY)) == is_reported
 
 
 def test_rotate_fails_until_the_next_credential_is_delivered():
@@ -141,5 +141,5 @@ def test_role_has_missed_its_turn_only_if_no_order_ahead_of_it_is_in_progress(us
 
 def test_doctor_warns_of_a_paused_order():
     raw = {"metadata": {"name": "db", "namespace": "shop", "annotations": {"c5c3.io/paused": "true"}}, "spec": {}}
-    (check,) = waits.checks([order_of(REGISTRY.resources["MariaDBDatabase"], "management", raw)], REGISTRY)
+    (check,) = waits.check_waits([order_of(REGISTRY.resources["MariaDBDatabase"], "management", raw)], REGISTRY)
     assert check.remedy == "c5c3-orders unpause MariaDBDatabase:shop/db"

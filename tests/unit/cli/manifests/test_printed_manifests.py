@@ -8,6 +8,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from activities.api.requests import DELETION_PROTECTION
 from deploy.local.demo.placement import NEW_SERVICE
 from deploy.local.parts.crds import load
 from tests import ROOT
@@ -15,8 +16,7 @@ from tests.support.deploy.helm import PRODUCT
 from tests.support.pages import commands_under
 from worker.cli.__main__ import main
 from worker.cli.manifests import printing
-from worker.cli.manifests.service_types import settings_for
-from workflows.api.protection import DELETION_PROTECTION
+from worker.cli.manifests.service import settings_for
 
 TEAM = "new team books --plane my-cloud/mine"
 WITHOUT_URL = "new service glance --type image --plane my-cloud/mine"

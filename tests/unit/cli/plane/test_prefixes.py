@@ -10,12 +10,12 @@ from unittest.mock import AsyncMock
 import pytest
 from click.testing import CliRunner
 
+from activities.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE, SECRET
 from activities.clients.kube.clusters import REGISTRATION_LABEL, Clusters
 from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli.__main__ import main
 from worker.cli.cluster import kubeconfig
-from worker.cli.doctor.plane import planes
-from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE, SECRET
+from worker.cli.doctor import planes
 
 PREFIX = {"namespace": "pr-*", "allowedRoles": ["member", "reader", "admin"]}
 ENTRIES = [PREFIX, {"namespace": "pr-18", "allowedRoles": ["reader"]}, {"namespace": "pr-web-*"}]

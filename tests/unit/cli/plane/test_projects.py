@@ -8,13 +8,13 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from activities.api.kinds import CONTROL_PLANE
+from activities.api.naming import keystone_name_key
 from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli.__main__ import main
 from worker.cli.cluster import kubeconfig
 from worker.cli.keystone import stored_credential
 from worker.cli.keystone.lists import KeystoneLister
-from workflows.api.kinds import CONTROL_PLANE
-from workflows.reconcile.naming import keystone_name_key
 
 ID = "0123456789abcdef" * 2
 WITH_COMMA = {"name": "Physics, Applied", "domainName": "Default", "id": "f" * 32}

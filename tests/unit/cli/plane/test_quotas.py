@@ -11,26 +11,26 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from click.testing import CliRunner
 
+from activities.api.children import ChildManifests, default_ownership_marks
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, NAMESPACE
+from activities.api.order import OrderRef
+from activities.api.plane_spec import Quotas
 from activities.clients.errors import ClusterError
+from activities.keystone.catalog import CatalogManifests
+from activities.keystone.projects import RETENTION_RECORD
+from activities.kinds.keystonecatalogentry import decide
+from activities.kinds.keystoneproject import manifests
 from deploy.local.parts.crds import load
 from tests import ROOT
 from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli import arguments
 from worker.cli.__main__ import main
 from worker.cli.cluster import kubeconfig
-from worker.cli.doctor.plane import quotas as doctor
+from worker.cli.doctor import assignments as doctor
 from worker.cli.keystone import stored_credential
 from worker.cli.output.errors import CommandError
 from worker.cli.plane import init, quota_endpoints, quotas
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, NAMESPACE
-from workflows.api.plane_spec import Quotas
-from workflows.children.manifests import ChildManifests, default_ownership_marks
-from workflows.keystone.projects import RETENTION_RECORD
-from workflows.keystone.services.catalog import CatalogManifests
-from workflows.keystonecatalogentry import decide
-from workflows.keystoneproject import manifests
-from workflows.reconcile.order import OrderRef
 
 NOVA = "https://nova.example.org/v2.1"
 CINDER = "https://cinder.example.org/v3"
@@ -394,11 +394,11 @@ async def test_dry_run_shows_the_url_and_stores_nothing(site):
 
 
 async def test_command_that_doctor_suggests_adds_only_the_missing_url(site):
-    (check,) = doctor.checks(site.plane)
+    (check,) = doctor.check_quotas(site.plane)
     result = await site.run("assign", check.remedy.partition("plane assign cloud/cp ")[2] + " -o json")
     assert json.loads(result.stdout)["changed"]
     assert site.plane["spec"] == {**SPEC, "quotaEndpoints": {"compute": NOVA}}
-    assert doctor.checks(site.plane) == []
+    assert doctor.check_quotas(site.plane) == []
 
 
 async def test_existing_url_is_kept_without_a_login(site):

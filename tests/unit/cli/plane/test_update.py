@@ -13,14 +13,14 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from activities.api import probed_login
+from activities.api.kinds import CONTROL_PLANE, LEASE, SECRET
 from activities.clients.errors import ClusterError
 from deploy.local.authority import authority
 from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli.__main__ import main
 from worker.cli.cluster.clients import CliClients
 from worker.cli.keystone import config, login
-from workflows.api import probed_login
-from workflows.api.kinds import CONTROL_PLANE, LEASE, SECRET
 
 URL = "https://keystone.example.org/v3"
 NEW_URL = "https://identity.example.org/v3"

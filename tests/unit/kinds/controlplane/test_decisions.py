@@ -5,6 +5,12 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
+from activities.api import probed_login
+from activities.api.child import Child
+from activities.api.controlplane import ACCEPT, ControlPlane
+from activities.api.decision import WriteOperation
+from activities.kinds.controlplane import decide, eligibility, logins, manifests, reasons
+from activities.kinds.controlplane.probe import AdminProbeInput, is_last_success_valid
 from tests.support.decisions.objects import (
     CHILDREN,
     ID,
@@ -29,12 +35,6 @@ from tests.support.decisions.objects import (
     writes,
 )
 from tests.support.things import ABSENT, NOW, condition, plane
-from workflows.api import probed_login
-from workflows.api.child import Child
-from workflows.api.controlplane import ACCEPT, ControlPlane
-from workflows.controlplane import decide, eligibility, logins, manifests, reasons
-from workflows.controlplane.probe_input import AdminProbeInput, is_last_success_valid
-from workflows.reconcile.decision import WriteOperation
 
 PROBING = AdminProbeInput(
     children=CHILDREN,

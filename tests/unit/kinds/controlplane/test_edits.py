@@ -3,14 +3,14 @@
 import pytest
 import yaml
 
+from activities.api.controlplane import ACCEPT
+from activities.api.kinds import CONTROL_PLANE, KORC_DOMAIN, LEASE, SECRET
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL
 from tests.support.stories.planes import MOVED, NOWHERE, SECOND, URL, edit_test
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.world import run
 from watcher import changes
-from workflows.api.controlplane import ACCEPT
-from workflows.api.kinds import CONTROL_PLANE, KORC_DOMAIN, LEASE, SECRET
 
 WRITING, READING = "cp-admin-password-cloud", "k-orc-clouds-yaml"
 WORKS = "AdminCredentialReady"

@@ -6,6 +6,16 @@ from typing import Any
 
 import pytest
 
+from activities.api.kinds import (
+    CONTROL_PLANE,
+    KEYSTONE_PROJECT,
+    KEYSTONE_ROLE_ASSIGNMENT,
+    KEYSTONE_SERVICE,
+    KEYSTONE_USER,
+    KORC_PROJECT,
+    MARIADB_DATABASE,
+)
+from activities.api.openbao import MISSING_STORES
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import (
     Object,
@@ -16,16 +26,6 @@ from tests.support.watcher.objects import (
     ready,
     rejected,
 )
-from workflows.api.kinds import (
-    CONTROL_PLANE,
-    KEYSTONE_PROJECT,
-    KEYSTONE_ROLE_ASSIGNMENT,
-    KEYSTONE_SERVICE,
-    KEYSTONE_USER,
-    KORC_PROJECT,
-    MARIADB_DATABASE,
-)
-from workflows.api.tenant_store import MISSING_STORES
 from workflows.registry import with_planes
 
 SERVED = "project service database far role user"

@@ -9,19 +9,19 @@ from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import CLUSTER_SECRET_STORE, CONTROL_PLANE, KORC_ROLE, SECRET_STORE
+from activities.api.openbao import TENANT_STORE
+from activities.kinds.controlplane.eligibility import REFERENCE_FINALIZER
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL
 from tests.support.stories.planes import URL, plane_test
 from tests.support.watcher.handlers import DELETING, House
 from tests.support.watcher.objects import plane
 from watcher.engine import Engine
 from watcher.events.handler import EventHandler
-from watcher.events.sources import sources_of
-from worker.cli.doctor.plane import served_planes, stores
+from watcher.events.mapping import sources_of
+from worker.cli.doctor import planes, stores
 from worker.runtime.installation import Installation
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CLUSTER_SECRET_STORE, CONTROL_PLANE, KORC_ROLE, SECRET_STORE
-from workflows.api.tenant_store import TENANT_STORE
-from workflows.controlplane.eligibility import REFERENCE_FINALIZER
 from workflows.registry import served_kinds
 
 PAUSED = {"metadata": {"annotations": {"c5c3.io/paused": "true"}}}
@@ -45,12 +45,12 @@ class Watcher:
         for kind, handler in self._handlers:
             handler.on_list_page((await self._admin.list(kind))["items"])
         # The virtual clock replaces `datetime` in the tests, but not in the watcher.
-        with patch("watcher.index.plane_health.datetime", datetime):
+        with patch("watcher.index.planes.datetime", datetime):
             return self._engine.snapshot()
 
 
 async def doctor(story, served="openstack"):
-    checks = await served_planes.checks(story.admin, Installation(served_planes=served), datetime.now(UTC))
+    checks = await planes.check_served_planes(story.admin, Installation(served_planes=served), datetime.now(UTC))
     return [f"{check.state.value}: {check.text} -> {check.remedy}" for check in checks]
 
 

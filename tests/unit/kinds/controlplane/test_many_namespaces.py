@@ -2,11 +2,11 @@
 
 import asyncio
 
+from activities.api.kinds import SECRET_STORE, SERVICE_ACCOUNT
+from activities.api.openbao import MISSING_STORES
 from activities.clients.errors import ClusterError
 from tests.support.stories.planes import plane_test
 from tests.support.world import run
-from workflows.api.kinds import SECRET_STORE, SERVICE_ACCOUNT
-from workflows.api.tenant_store import MISSING_STORES
 
 NAMES = [f"tenant-{number:03}" for number in range(100)]
 

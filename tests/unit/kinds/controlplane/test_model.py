@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from pydantic import ValidationError
 
-from workflows.api.controlplane import PAUSED, ControlPlane, parse_plane_for_namespace
+from activities.api.controlplane import PAUSED, ControlPlane, parse_plane_for_namespace
 
 UPSTREAM = {
     "apiVersion": "c5c3.io/v1alpha1",

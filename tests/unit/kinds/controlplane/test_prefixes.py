@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from workflows.api.controlplane import ControlPlane, parse_plane_for_namespace
-from workflows.keystone.projects import assign_command
-from workflows.reconcile.order import OrderRef
+from activities.api.controlplane import ControlPlane, parse_plane_for_namespace
+from activities.api.order import OrderRef
+from activities.keystone.projects import assign_command
 
 ENTRIES = [
     {"namespace": "pr-*", "allowedRoles": ["short"]},

@@ -5,14 +5,14 @@ from datetime import UTC, datetime
 import pytest
 import yaml
 
+from activities.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_ROLE, LEASE, SECRET, SECRET_STORE
+from activities.api.naming import REFERENCE_LEASE
+from activities.api.payloads import LifecycleState
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL, ADMIN_PASSWORD
 from tests.support.stories.planes import URL, plane_test
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.world import run
-from workflows.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_ROLE, LEASE, SECRET, SECRET_STORE
-from workflows.reconcile.naming import REFERENCE_LEASE
-from workflows.reconcile.payloads import LifecycleState
 
 WRITING, READING = "cp-admin-password-cloud", "k-orc-clouds-yaml"
 WORKS = "AdminCredentialReady"

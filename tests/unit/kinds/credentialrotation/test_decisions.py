@@ -2,9 +2,8 @@
 
 import pytest
 
-from workflows.api.orders.credentialrotation import CredentialRotationSpec, CredentialRotationStatus
-from workflows.credentialrotation.decide import decide
-from workflows.credentialrotation.targets import RotationTarget, false_verdict
+from activities.kinds.credentialrotation.decide import RotationTarget, decide, false_verdict
+from activities.kinds.credentialrotation.spec import CredentialRotationSpec, CredentialRotationStatus
 
 TARGETS = {
     "missing": RotationTarget(title="It", current="", is_working=False, missing_verdict=false_verdict("Missing", "")),

@@ -8,15 +8,8 @@ from unittest import mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.clients.errors import ClusterError
-from tests.support.runner import Runner
-from tests.support.stories.known import in_memory
-from tests.support.stories.story import Story
-from tests.support.stories.tenants import Tenants, reported
-from tests.support.tenants import prefix
-from tests.support.world import run
-from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import (
+from activities.api.controlplane import PAUSED
+from activities.api.kinds import (
     CONTROL_PLANE,
     CREDENTIAL_ROTATION,
     EVENT,
@@ -24,8 +17,15 @@ from workflows.api.kinds import (
     KORC_USER,
     SECRET,
 )
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import LifecycleState
+from activities.api.order import OrderRef
+from activities.api.payloads import LifecycleState
+from activities.clients.errors import ClusterError
+from tests.support.runner import Runner
+from tests.support.stories.known import in_memory
+from tests.support.stories.story import Story
+from tests.support.stories.tenants import Tenants, reported
+from tests.support.tenants import prefix
+from tests.support.world import run
 
 MARK, ADMIN_MARK = "cobaltcore.c5c3.io/password-generation", "cobaltcore.c5c3.io/admin-password-hash"
 ADMIN = "cp-admin-app-credential"

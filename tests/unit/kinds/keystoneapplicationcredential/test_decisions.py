@@ -9,6 +9,34 @@ from typing import Any
 
 import pytest
 
+from activities.api.child import Child
+from activities.api.children import REVOKED, Phase, revoke_all_generations
+from activities.api.decision import Body, Decision, WriteOperation, fingerprint
+from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_ROLE, KORC_SERVICE, SECRET
+from activities.api.rotation import CredentialStatus, Schedule
+from activities.api.verdict import not_ready
+from activities.delivery.overlap import RESTORED
+from activities.keystone import findings
+from activities.keystone.logins import login as rejected_password
+from activities.keystone.logins import restriction_imports
+from activities.keystone.logins.credentials import decide_credentials, decide_retirement, decide_revocations
+from activities.keystone.logins.generations import (
+    LEFTOVERS,
+    ROLES,
+    SCOPE,
+    SUFFICIENT_ROLES,
+    CredentialTerms,
+    GenerationOrigin,
+    Generations,
+)
+from activities.keystone.logins.login import Login, PasswordState, decide_login, is_outdated, withdraw_user_password
+from activities.keystone.logins.restriction import ORDER_GENERATION, Restriction, RestrictionImports
+from activities.keystone.logins.restriction_imports import was_restriction_pruned
+from activities.keystone.revocation import REVOKES
+from activities.kinds.keystoneapplicationcredential import decide as order_kind
+from activities.kinds.keystoneapplicationcredential.decide import REPORTING
+from activities.kinds.keystoneservice import password
+from activities.kinds.keystoneservice.spec import AccountStatus
 from tests.support.decisions.accounts import ACCOUNT, USER
 from tests.support.decisions.objects import (
     CHILDREN,
@@ -45,35 +73,6 @@ from tests.support.decisions.objects import (
 )
 from tests.support.decisions.tenants import membership
 from tests.support.things import ABSENT, NOW, stopped
-from workflows.api.child import Child
-from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_ROLE, KORC_SERVICE, SECRET
-from workflows.api.orders.keystoneservice import AccountStatus
-from workflows.api.rotation import CredentialStatus, Schedule
-from workflows.children.manifests import REVOKED, revoke_all_generations
-from workflows.children.state import Phase
-from workflows.delivery.overlap import RESTORED
-from workflows.keystone import findings
-from workflows.keystone.teardown.revocation import REVOKES
-from workflows.keystoneapplicationcredential import decide as order_kind
-from workflows.keystoneapplicationcredential.decide import REPORTING
-from workflows.keystoneservice.accounts import rotation
-from workflows.logins import rejected_password, restriction_imports
-from workflows.logins.credentials import decide_credentials, decide_retirement, decide_revocations
-from workflows.logins.generations import (
-    LEFTOVERS,
-    ROLES,
-    SCOPE,
-    SUFFICIENT_ROLES,
-    CredentialTerms,
-    GenerationOrigin,
-    Generations,
-)
-from workflows.logins.login import Login, PasswordState, decide_login, is_outdated, withdraw_user_password
-from workflows.logins.restriction import ORDER_GENERATION, Restriction, RestrictionImports
-from workflows.logins.restriction_imports import was_restriction_pruned
-from workflows.reconcile.decision import Decision, WriteOperation
-from workflows.reconcile.observed import Body, fingerprint
-from workflows.reconcile.verdict import not_ready
 
 SERIES = CredentialTerms(
     children=CHILDREN,
@@ -487,7 +486,7 @@ def test_password_interval_counts_from_the_last_rotation() -> None:
         {**ACCOUNT.model_dump(by_alias=True), "rotation": {"mode": "Scheduled", "interval": "24h"}}
     )
     status = AccountStatus(password_generation=2, last_password_rotation=NOW.isoformat())
-    assert rotation.next_rotation(account, status, aged(USER, 100 * 3600)) > NOW
+    assert password.next_rotation(account, status, aged(USER, 100 * 3600)) > NOW
 
 
 def test_due_password_rotation_delays_a_new_credential_only_for_a_limited_time() -> None:

@@ -8,11 +8,11 @@ from datetime import timedelta
 
 import pytest
 
+from activities.api.decision import Observed
+from activities.keystone.logins.restriction import RestrictionImports
 from tests.support.decisions.generations import Story
 from tests.support.decisions.tenants import HOUR
 from tests.support.things import NOW, conflict, stopped
-from workflows.logins.restriction import RestrictionImports
-from workflows.reconcile.observed import Observed
 
 pytestmark = pytest.mark.row("AC09")
 

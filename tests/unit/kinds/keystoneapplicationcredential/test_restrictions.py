@@ -2,14 +2,14 @@
 
 import pytest
 
+from activities.api.decision import parse_child
+from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_SERVICE
+from activities.api.order import OrderRef
+from activities.keystone.catalog import other_services
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.story import RESTORES, ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.tenants import ROLE
-from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_SERVICE
-from workflows.keystone.services.same_type import other_services
-from workflows.reconcile.observed import parse_child
-from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.row("AC31")
 

@@ -7,14 +7,14 @@ import copy
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.projection.writes import DecisionWriter
+from activities.api.kinds import KEYSTONE_SERVICE, KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
+from activities.engine.projection import DecisionWriter
 from tests.support import clock
 from tests.support.fakes.keystone import REGION, SOMEBODY
 from tests.support.fakes.rules import MAIN
 from tests.support.stories.entries import endpoints
 from tests.support.stories.regions import URL, Entry
 from tests.support.stories.story import Story, ready
-from workflows.api.kinds import KEYSTONE_SERVICE, KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
 
 MOVED = "https://moved.example.org/public"
 

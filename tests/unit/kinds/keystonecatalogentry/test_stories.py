@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.kinds import KORC_ENDPOINT, KORC_SERVICE
+from activities.api.order import OrderRef
 from tests.support.runner import Runner
 from tests.support.stories.entries import Entries, endpoints
 from tests.support.stories.known import in_memory
@@ -11,9 +13,7 @@ from tests.support.stories.story import Story, ready
 from tests.support.stories.tenants import reported
 from tests.support.things import conflict
 from worker.cli.cluster import orders
-from worker.cli.doctor.orders import ready_orders
-from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
-from workflows.reconcile.order import OrderRef
+from worker.cli.doctor import orders as ready_orders
 from workflows.registry import REGISTRY
 
 story_test = in_memory(Entries)

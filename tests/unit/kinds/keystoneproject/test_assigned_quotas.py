@@ -2,8 +2,8 @@
 
 import pytest
 
-from workflows.api.plane_spec import NamespaceAssignment
-from workflows.keystone.assigned_quotas import quotas_of_project
+from activities.api.plane_spec import NamespaceAssignment
+from activities.keystone.projects import quotas_of_project
 
 ENTRY = {
     "namespace": "maps",

@@ -9,6 +9,15 @@ from typing import Any
 
 import pytest
 
+from activities.api.child import Child
+from activities.api.decision import Decision, ObjectKey, Observed, WriteOperation, reference_to
+from activities.api.kinds import KORC_PROJECT, LEASE
+from activities.api.removal import RemovalDecision, decide_removal
+from activities.keystone.declared import PROJECTS
+from activities.keystone.korc import UNLATCHED_AT
+from activities.kinds.keystoneproject import manifests
+from activities.kinds.keystoneproject.decide import decide
+from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 from tests.support.decisions.proofs import once_proved
 from tests.support.things import (
     ABSENT,
@@ -26,16 +35,6 @@ from tests.support.things import (
     project_name,
     stopped,
 )
-from workflows.api.child import Child
-from workflows.api.kinds import KORC_PROJECT, LEASE
-from workflows.api.orders.keystoneproject import KeystoneProjectSpec
-from workflows.children.removal import RemovalDecision, decide_removal
-from workflows.keystone.declared import PROJECTS
-from workflows.keystone.korc import UNLATCHED_AT
-from workflows.keystoneproject import manifests
-from workflows.keystoneproject.decide import decide
-from workflows.reconcile.decision import Decision, WriteOperation
-from workflows.reconcile.observed import ObjectKey, Observed, reference_to
 
 PROJECT_ID = "1" * 32
 URL = "https://keystone.example.com/v3"

@@ -4,11 +4,11 @@ import copy
 
 import pytest
 
+from activities.api.kinds import KORC_PROJECT, NAMESPACE
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, reported
 from tests.support.tenants import prefix
-from workflows.api.kinds import KORC_PROJECT, NAMESPACE
 
 
 class Books(Tenants):

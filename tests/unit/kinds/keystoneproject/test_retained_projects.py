@@ -2,12 +2,12 @@
 
 import pytest
 
+from activities.api.kinds import EVENT, KEYSTONE_PROJECT, KORC_PROJECT, LEASE
 from activities.clients.errors import ClusterError
 from tests.support.stories.known import in_memory
 from tests.support.stories.projects import Projects
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, reported
-from workflows.api.kinds import EVENT, KEYSTONE_PROJECT, KORC_PROJECT, LEASE
 
 project_test = in_memory(Projects)
 BY_HAND = {"tags": ["billing"], "description": "Cost centre 7"}

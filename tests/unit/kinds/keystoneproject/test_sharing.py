@@ -4,6 +4,9 @@ from unittest import mock
 
 import pytest
 
+from activities.api.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
+from activities.api.naming import CLAIMS, GRANT
+from activities.kinds.keystoneroleassignment import claim
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.known import in_memory
 from tests.support.stories.revoke_command import command, followed, recorded, revoked, undone
@@ -12,9 +15,6 @@ from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
 from worker.cli.audit.access import ordered_grants
 from worker.cli.audit.inventory import read_inventory
-from workflows.api.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
-from workflows.keystoneroleassignment import claim
-from workflows.reconcile.naming import CLAIMS, GRANT
 from workflows.registry import REGISTRY
 
 DUPLICATE = "DuplicateRoleAssignment"

@@ -6,6 +6,22 @@ import json
 from dataclasses import replace
 from typing import Any
 
+from activities.api.child import Child
+from activities.api.decision import Body, WriteOperation
+from activities.api.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE
+from activities.api.naming import ownership_labels
+from activities.api.removal import RemovalDecision
+from activities.api.verdict import not_ready
+from activities.keystone import findings, membership
+from activities.keystone.findings import request_inspection
+from activities.keystone.ids import Grant
+from activities.keystone.revocation import REVOKES
+from activities.kinds.keystoneproject.manifests import imported_project
+from activities.kinds.keystoneproject.spec import KeystoneProjectStatus
+from activities.kinds.keystoneroleassignment import checks, claim, group, manifests
+from activities.kinds.keystoneroleassignment.decide import RoleRequest, decide
+from activities.kinds.keystoneuser.decide import ProjectScope, project_scope
+from activities.kinds.keystoneuser.spec import KeystoneUserStatus
 from tests.support.decisions.objects import (
     CHILDREN,
     ID,
@@ -36,23 +52,6 @@ from tests.support.decisions.objects import (
     writes,
 )
 from tests.support.things import ABSENT, NOW, order, project_manifests
-from workflows.api.child import Child
-from workflows.api.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE
-from workflows.api.orders.keystoneproject import KeystoneProjectStatus
-from workflows.api.orders.keystoneuser import KeystoneUserStatus
-from workflows.children.removal import RemovalDecision
-from workflows.keystone import findings, membership
-from workflows.keystone.ids import Grant
-from workflows.keystone.resync.record import request_inspection
-from workflows.keystone.teardown.revocation import REVOKES
-from workflows.keystoneproject.manifests import imported_project
-from workflows.keystoneroleassignment import claim, duplicates, group, manifests
-from workflows.keystoneroleassignment.decide import RoleRequest, decide
-from workflows.keystoneuser.scope import ProjectScope, project_scope
-from workflows.reconcile.decision import WriteOperation
-from workflows.reconcile.naming import ownership_labels
-from workflows.reconcile.observed import Body
-from workflows.reconcile.verdict import not_ready
 
 THEIRS = project_manifests(order("theirs"), PLANE)
 MEMBER = membership.Membership("ann", KeystoneUserStatus(), THEIRS, KeystoneProjectStatus(), THEIRS)
@@ -135,7 +134,7 @@ def test_removal_of_an_unclaimed_assignment_waits_for_ids_that_can_still_come() 
 
 def test_grant_is_left_only_to_a_live_assignment_of_the_same_grant() -> None:
     def is_shared(other: Child, own: Child = ASSIGNMENT) -> bool:
-        return duplicates.is_shared(ORDER, CHILDREN, {"theirs"}, seen(own, other))
+        return checks.is_shared(ORDER, CHILDREN, {"theirs"}, seen(own, other))
 
     other = with_meta(ASSIGNMENT, name="theirs", labels=THEIRS.marks.labels)
     elsewhere = with_meta(other, labels=ownership_labels(order("theirs", cluster="edge-1")))
@@ -145,7 +144,7 @@ def test_grant_is_left_only_to_a_live_assignment_of_the_same_grant() -> None:
     assert not is_shared(other, deleting(ASSIGNMENT))
     assert not is_shared(unreported(other), unreported(ASSIGNMENT))
     siblings = [sibling("staying"), sibling("leaving", is_deleted=True)]
-    assert duplicates.possible_sharers(inputs(role="member"), siblings) == {"staying"}
+    assert checks.possible_sharers(inputs(role="member"), siblings) == {"staying"}
 
 
 def test_foreign_import_of_another_group_does_not_revoke_the_role() -> None:
@@ -230,7 +229,7 @@ def test_orders_for_other_group_names_share_a_grant_only_with_the_same_id() -> N
     for group_id in (ID, OTHER_ID):
         older = sibling("older", groupID=group_id)
         older["spec"]["group"] = {"name": "ops"}
-        assert bool(duplicates.check_duplicate(given, [older])) is (group_id == ID)
+        assert bool(checks.check_duplicate(given, [older])) is (group_id == ID)
     assert claim.current_grant(CHILDREN, seen(found(ASSIGNMENT, userID="", groupID=ID))) == GRANT._replace(
         to_group=True
     )
@@ -240,7 +239,7 @@ def duplicate_message(*older: Body) -> str:
     given = inputs(role="member", userRef={"name": "owner"})
     own = sibling(given.ref.name)
     own["metadata"]["creationTimestamp"] = "9999-01-01T00:00:00Z"
-    verdict = duplicates.check_duplicate(given, [own, *older])
+    verdict = checks.check_duplicate(given, [own, *older])
     assert verdict is not None
     return verdict.message
 

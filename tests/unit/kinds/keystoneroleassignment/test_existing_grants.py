@@ -2,6 +2,8 @@
 
 import pytest
 
+from activities.api.kinds import KORC_ROLE_ASSIGNMENT
+from activities.api.order import OrderRef
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.groups import GROUP, Groups
 from tests.support.stories.known import in_memory
@@ -9,8 +11,6 @@ from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.tenants import PROJECT, prefix
-from workflows.api.kinds import KORC_ROLE_ASSIGNMENT
-from workflows.reconcile.order import OrderRef
 
 
 class Books(Groups):

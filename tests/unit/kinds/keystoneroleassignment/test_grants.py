@@ -4,6 +4,10 @@ from unittest import mock
 
 import pytest
 
+from activities.api.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
+from activities.api.naming import CLAIMS, GRANT
+from activities.kinds.keystoneroleassignment import checks as duplicates
+from activities.kinds.keystoneroleassignment import claim
 from tests.support import clock
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.groups import RENAMED, Groups
@@ -12,9 +16,6 @@ from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.tenants import prefix
-from workflows.api.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
-from workflows.keystoneroleassignment import claim, duplicates
-from workflows.reconcile.naming import CLAIMS, GRANT
 
 story_test = in_memory(Groups)
 

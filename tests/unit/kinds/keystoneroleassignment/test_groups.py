@@ -2,13 +2,13 @@
 
 import pytest
 
+from activities.api.kinds import KORC_KEYSTONE_GROUP
+from activities.api.order import OrderRef
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.groups import GROUP, SPELLINGS, Groups
 from tests.support.stories.known import in_memory
 from tests.support.stories.tenants import reported
 from tests.support.tenants import USER, prefix
-from workflows.api.kinds import KORC_KEYSTONE_GROUP
-from workflows.reconcile.order import OrderRef
 
 story_test = in_memory(Groups)
 

@@ -7,14 +7,14 @@ from typing import Any
 
 import pytest
 
+from activities.api.decision import Decision, WriteOperation
+from activities.api.removal import RemovalDecision
+from activities.kinds.keystoneservice import manifests
+from activities.kinds.keystoneservice.blocks import decide_catalog
+from activities.kinds.keystoneservice.spec import Catalog
 from tests.support.decisions.service_orders import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from tests.support.registration import P, catalog
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
-from workflows.api.orders.keystoneservice import Catalog
-from workflows.children.removal import RemovalDecision
-from workflows.keystoneservice import manifests
-from workflows.keystoneservice.catalog import decide_catalog
-from workflows.reconcile.decision import Decision, WriteOperation
 
 ENDPOINT_ID = "e" * 32
 URL = "https://keystone.example.com/v3"

@@ -7,6 +7,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from activities.api.controlplane import PAUSED
+from activities.api.kinds import KEYSTONE_SERVICE, KORC_APPLICATION_CREDENTIAL, SECRET
+from activities.keystone.logins.condition import leftovers_remark_in
+from activities.keystone.logins.passwords import HIDDEN
+from activities.kinds.keystoneservice.kind import KIND
 from tests.support.stories.first_order import lose
 from tests.support.stories.leaks import live, rotate_now
 from tests.support.stories.lockouts import LockedOut
@@ -15,12 +20,7 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.tenants import prefix
 from worker.cli.cluster.orders import order_of
-from worker.cli.consumers.replacement import deadline, replaced_at
-from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import KEYSTONE_SERVICE, KORC_APPLICATION_CREDENTIAL, SECRET
-from workflows.keystoneservice.kind import KIND
-from workflows.logins.condition import leftovers_remark_in
-from workflows.logins.passwords import HIDDEN
+from worker.cli.consumers import deadline_of, replaced_at
 
 HOUR = 3600
 PASSWORD, CREDENTIAL = "Password", "ApplicationCredential"
@@ -137,7 +137,7 @@ def test_explain_and_doctor_give_a_workload_with_the_previous_password_until_the
         },
     }
     order = order_of(KEYSTONE_SERVICE, "", body)
-    assert (replaced_at(order).year, deadline(order, KIND, datetime.now(UTC)).at.year) == (2025, 2999)
+    assert (replaced_at(order).year, deadline_of(order, KIND, datetime.now(UTC)).at.year) == (2025, 2999)
 
 
 @story_test

@@ -7,14 +7,14 @@ import hashlib
 import pytest
 import yaml
 
+from activities.api.child import Child
+from activities.api.controlplane import ControlPlane
+from activities.api.kinds import KORC_USER, SECRET
+from activities.keystone.logins.clouds import Cloud
+from activities.keystone.logins.passwords import generation_of
+from activities.kinds.keystoneservice import delivery
 from tests.support.registration import LABELS, P, account, order, registration
 from tests.support.things import plane
-from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_USER, SECRET
-from workflows.keystoneservice.delivering import delivery
-from workflows.logins.clouds import Cloud
-from workflows.logins.passwords import generation_of
 
 PASSWORD = "aZ09_-aZ09_-aZ09_-aZ09_-aZ09_-aZ09_-aZ09_-a"
 KEY = "openstack/keystone/team-a/images/service-accounts/credentials"

@@ -4,22 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.watcher.handlers import DELETING, House
-from tests.support.watcher.objects import (
-    Object,
-    child,
-    order,
-    owned,
-    part,
-    plane,
-    ready,
-    ref,
-    secret,
-    service,
-    with_condition,
-)
-from watcher.events.sources import sources_of
-from workflows.api.kinds import (
+from activities.api.kinds import (
     CONTROL_PLANE,
     EXTERNAL_SECRET,
     KEYSTONE_PROJECT,
@@ -35,10 +20,25 @@ from workflows.api.kinds import (
     SECRET,
     Kind,
 )
-from workflows.keystoneservice.delivering import delivery
-from workflows.keystoneservice.kind import KIND
-from workflows.keystoneservice.manifests import prefix, role_slug
-from workflows.logins.passwords import GENERATION
+from activities.keystone.logins.passwords import GENERATION
+from activities.kinds.keystoneservice import delivery
+from activities.kinds.keystoneservice.kind import KIND
+from activities.kinds.keystoneservice.manifests import prefix, role_slug
+from tests.support.watcher.handlers import DELETING, House
+from tests.support.watcher.objects import (
+    Object,
+    child,
+    order,
+    owned,
+    part,
+    plane,
+    ready,
+    ref,
+    secret,
+    service,
+    with_condition,
+)
+from watcher.events.mapping import sources_of
 from workflows.registry import REGISTRY
 
 KORC = (

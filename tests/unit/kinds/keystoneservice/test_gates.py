@@ -6,15 +6,15 @@ from typing import Any
 
 import pytest
 
+from activities.api import gates as shared
+from activities.api.conditions import compute_status_patch
+from activities.api.controlplane import ControlPlane
+from activities.api.verdict import Verdict
+from activities.kinds.keystoneservice import gates
+from activities.kinds.keystoneservice.blocks import undeclared_block_verdict, was_block_cleaned_up
+from activities.kinds.keystoneservice.kind import KIND
 from tests.support.registration import order
 from tests.support.things import NOW, plane
-from workflows.api.controlplane import ControlPlane
-from workflows.keystoneservice import gates
-from workflows.keystoneservice.declared_blocks import undeclared_block_verdict, was_block_cleaned_up
-from workflows.keystoneservice.kind import KIND
-from workflows.reconcile import gates as shared
-from workflows.reconcile.conditions import compute_status_patch
-from workflows.reconcile.verdict import Verdict
 
 BOTH: dict[str, Any] = {"catalog": {"serviceType": "image"}, "account": {"project": {"name": "service"}}}
 

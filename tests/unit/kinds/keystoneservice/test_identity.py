@@ -7,19 +7,18 @@ from typing import Any
 
 import pytest
 
+from activities.api.decision import Decision, WriteOperation
+from activities.api.meta import Model
+from activities.api.removal import decide_removal
+from activities.kinds.keystoneservice import delivery, identity, manifests, sweep
+from activities.kinds.keystoneservice.account import decide_account
+from activities.kinds.keystoneservice.blocks import decide_catalog
+from activities.kinds.keystoneservice.identity import FormerIdentity
+from activities.kinds.keystoneservice.spec import Account, AccountStatus, Catalog, KeystoneServiceSpec
 from tests.support.decisions.proofs import once_proved
 from tests.support.decisions.service_orders import DONE, Live, does
 from tests.support.registration import P, account, catalog, eight_hex, registration
 from tests.support.things import plane
-from workflows.api.meta import Model
-from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
-from workflows.children.removal import decide_removal
-from workflows.keystoneservice import identity, manifests, sweep
-from workflows.keystoneservice.accounts.account import decide_account
-from workflows.keystoneservice.catalog import decide_catalog
-from workflows.keystoneservice.delivering import delivery
-from workflows.keystoneservice.identity import FormerIdentity
-from workflows.reconcile.decision import Decision, WriteOperation
 
 ENTRY = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
 USER = account("reader", create=True)

@@ -6,6 +6,12 @@ from typing import Any
 
 import pytest
 
+from activities.api.kinds import EXTERNAL_SECRET, KORC_ENDPOINT, KORC_SERVICE, KORC_USER, Kind
+from activities.api.meta import Meta
+from activities.kinds.keystoneproject import manifests as projects
+from activities.kinds.keystoneservice import delivery, manifests, sweep
+from activities.kinds.keystoneservice.kind import KIND
+from activities.kinds.keystoneservice.spec import Endpoint
 from tests.support.registration import (
     FULL,
     LABELS,
@@ -19,13 +25,6 @@ from tests.support.registration import (
     spec,
 )
 from tests.support.things import plane
-from workflows.api.kinds import EXTERNAL_SECRET, KORC_ENDPOINT, KORC_SERVICE, KORC_USER, Kind
-from workflows.api.meta import Meta
-from workflows.api.orders.keystoneservice import Endpoint
-from workflows.keystoneproject import manifests as projects
-from workflows.keystoneservice import manifests, sweep
-from workflows.keystoneservice.delivering import delivery
-from workflows.keystoneservice.kind import KIND
 
 ADMIN = {"secretName": "k-orc-clouds-yaml", "cloudName": "admin"}
 PASSWORD_CLOUD = {"secretName": "cp-admin-password-cloud", "cloudName": "admin"}

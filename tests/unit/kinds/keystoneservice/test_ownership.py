@@ -5,6 +5,28 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from activities.api.child import Child
+from activities.api.children import ChildState, Phase
+from activities.api.decision import WriteOperation
+from activities.api.kinds import (
+    KORC_ENDPOINT,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_ROLE_ASSIGNMENT,
+    KORC_SERVICE,
+    KORC_USER,
+    SECRET,
+)
+from activities.api.removal import RemovalDecision
+from activities.keystone import catalog as endpoints
+from activities.keystone.catalog import decide_endpoints, kept_endpoints
+from activities.keystone.logins import passwords
+from activities.keystone.revocation import REVOKES
+from activities.kinds.keystonecatalogentry import decide as catalog_entry
+from activities.kinds.keystoneservice import identity, manifests, sweep
+from activities.kinds.keystoneservice.account import decide_account
+from activities.kinds.keystoneservice.roles import decide_roles
+from activities.kinds.keystoneservice.spec import AccountStatus
 from tests.support.decisions.accounts import ACCOUNT, OWNER, USER
 from tests.support.decisions.objects import (
     CHILDREN,
@@ -40,29 +62,6 @@ from tests.support.decisions.objects import (
 )
 from tests.support.registration import account, catalog
 from tests.support.things import ABSENT
-from workflows.api.child import Child
-from workflows.api.kinds import (
-    KORC_ENDPOINT,
-    KORC_PROJECT,
-    KORC_ROLE,
-    KORC_ROLE_ASSIGNMENT,
-    KORC_SERVICE,
-    KORC_USER,
-    SECRET,
-)
-from workflows.api.orders.keystoneservice import AccountStatus
-from workflows.children.removal import RemovalDecision
-from workflows.children.state import ChildState, Phase
-from workflows.keystone.services import endpoints
-from workflows.keystone.services.catalog import decide_endpoints, kept_endpoints
-from workflows.keystone.teardown.revocation import REVOKES
-from workflows.keystonecatalogentry import decide as catalog_entry
-from workflows.keystonecatalogentry import service_type
-from workflows.keystoneservice import identity, manifests, sweep, unsupported
-from workflows.keystoneservice.accounts.account import decide_account
-from workflows.keystoneservice.accounts.roles import decide_roles
-from workflows.logins import passwords
-from workflows.reconcile.decision import WriteOperation
 
 CATALOG = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
 ENTRY = replace(manifests.catalog_manifests(OWNER, CATALOG), children=CHILDREN)
@@ -136,13 +135,13 @@ def test_catalog_entry_deletes_only_its_own_probes_and_the_endpoints_of_its_serv
 
 
 def test_service_type_is_claimed_only_after_its_probe_has_found_nothing() -> None:
-    type_ = service_type.ServiceType(children=CHILDREN, type="dns", names=("dns",))
-    (probe,) = created(service_type.claim_service_type(ORDER, type_, seen()))
+    type_ = catalog_entry.ServiceType(children=CHILDREN, type="dns", names=("dns",))
+    (probe,) = created(catalog_entry.claim_service_type(ORDER, type_, seen()))
     proof = live(type_.proof)
-    assert writes(service_type.claim_service_type(ORDER, type_, seen(unreported(probe, ABSENT), proof))) == [
+    assert writes(catalog_entry.claim_service_type(ORDER, type_, seen(unreported(probe, ABSENT), proof))) == [
         (WriteOperation.CLAIM, type_.claim)
     ]
-    assert not service_type.claim_service_type(ORDER, type_, seen(unreported(probe), proof)).writes
+    assert not catalog_entry.claim_service_type(ORDER, type_, seen(unreported(probe), proof)).writes
 
 
 def test_user_is_not_updated_while_its_project_is_foreign() -> None:
@@ -188,8 +187,8 @@ def test_children_that_no_spec_would_create_are_not_swept() -> None:
         declaring(PLAIN, serviceRef="another"),
         managed(KORC_ROLE_ASSIGNMENT, "assign-member", groupRef="devs"),
     ):
-        assert unsupported.unsupported_children(MARKS, seen(child)) == [child]
-        assert unsupported.unsupported_children(MARKS, seen(foreign(child))) == []
+        assert sweep.unsupported_children(MARKS, seen(child)) == [child]
+        assert sweep.unsupported_children(MARKS, seen(foreign(child))) == []
 
 
 def test_unknown_child_is_swept_only_with_an_own_resource_that_it_refers_to() -> None:

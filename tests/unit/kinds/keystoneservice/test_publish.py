@@ -8,20 +8,18 @@ from typing import Any
 
 import pytest
 
+from activities.api.child import Child
+from activities.api.decision import Decision, ObjectKey, WriteOperation, fingerprint
+from activities.api.inherited import InheritedMetadata
+from activities.api.kinds import EXTERNAL_SECRET, SECRET
+from activities.api.secret import SecretMetadata
+from activities.kinds.keystoneservice import delivery, manifests
+from activities.kinds.keystoneservice.legacy import DEFERRED
+from activities.kinds.keystoneservice.publish import LoginContent, decide_publish
 from tests.support.decisions.service_orders import Live, does
 from tests.support.kinds import KINDS
 from tests.support.registration import P
 from tests.support.things import NOW, condition
-from workflows.api.child import Child
-from workflows.api.kinds import EXTERNAL_SECRET, SECRET
-from workflows.api.secret import SecretMetadata
-from workflows.keystoneservice import manifests
-from workflows.keystoneservice.delivering import delivery
-from workflows.keystoneservice.delivering.publish import LoginContent, decide_publish
-from workflows.keystoneservice.legacy import DEFERRED
-from workflows.reconcile.decision import Decision, WriteOperation
-from workflows.reconcile.inherited import InheritedMetadata
-from workflows.reconcile.observed import ObjectKey, fingerprint
 
 READY = condition("Ready", "True", "Synced", "", generation=None)
 ONE, TWO = "1" * 64, "2" * 64

@@ -8,11 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.support.decisions.proofs import once_proved
-from tests.support.decisions.service_orders import DONE, Live, does
-from tests.support.registration import FULL, P, everything, spec
-from tests.support.things import ABSENT, AVAILABLE, NOW, REFUSED, condition, plane, stopped
-from workflows.api.kinds import (
+from activities.api.decision import ObjectKey, Observed, WriteOperation
+from activities.api.kinds import (
     KORC_APPLICATION_CREDENTIAL,
     KORC_ENDPOINT,
     KORC_GROUP,
@@ -20,14 +17,15 @@ from workflows.api.kinds import (
     KORC_SERVICE,
     PUSH_SECRET,
 )
-from workflows.api.orders.keystoneservice import Account, Catalog
-from workflows.children.removal import RemovalDecision, decide_removal
-from workflows.delivery.removal import overdue_pushes
-from workflows.keystoneservice import manifests, sweep
-from workflows.keystoneservice.delivering import delivery
-from workflows.keystoneservice.kind import KIND
-from workflows.reconcile.decision import WriteOperation
-from workflows.reconcile.observed import ObjectKey, Observed
+from activities.api.removal import RemovalDecision, decide_removal
+from activities.delivery.removal import overdue_pushes
+from activities.kinds.keystoneservice import delivery, manifests, sweep
+from activities.kinds.keystoneservice.kind import KIND
+from activities.kinds.keystoneservice.spec import Account, Catalog
+from tests.support.decisions.proofs import once_proved
+from tests.support.decisions.service_orders import DONE, Live, does
+from tests.support.registration import FULL, P, everything, spec
+from tests.support.things import ABSENT, AVAILABLE, NOW, REFUSED, condition, plane, stopped
 
 KINDS = tuple(
     dict.fromkeys(each.resource.kind for each in KIND.children if each.resource != KORC_APPLICATION_CREDENTIAL)

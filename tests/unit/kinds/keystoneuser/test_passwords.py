@@ -5,6 +5,26 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from activities.api.child import Child
+from activities.api.children import ChildState, Phase
+from activities.api.decision import Body, reference_to
+from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
+from activities.api.removal import RemovalDecision
+from activities.delivery import backup
+from activities.delivery.backup import PREFLIGHT
+from activities.keystone import korc
+from activities.keystone.logins import passwords
+from activities.keystone.logins.login import PasswordState
+from activities.kinds.keystoneapplicationcredential.decide import password_state
+from activities.kinds.keystoneservice import delivery, manifests
+from activities.kinds.keystoneservice import password as rotation
+from activities.kinds.keystoneservice.account import decide_account
+from activities.kinds.keystoneservice.kind import live_credential
+from activities.kinds.keystoneservice.password import desired_password
+from activities.kinds.keystoneservice.spec import AccountStatus
+from activities.kinds.keystoneuser import decide as user_order
+from activities.kinds.keystoneuser import manifests as user_manifests
+from activities.kinds.keystoneuser import reasons as user_reasons
 from tests.support.decisions.objects import (
     LATCHED,
     LOGIN_REJECTED,
@@ -32,28 +52,6 @@ from tests.support.decisions.objects import (
 )
 from tests.support.registration import account, registration
 from tests.support.things import NOW, condition
-from workflows.api.child import Child
-from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
-from workflows.api.orders.keystoneservice import AccountStatus
-from workflows.children.removal import RemovalDecision
-from workflows.children.state import ChildState, Phase
-from workflows.delivery import backup
-from workflows.delivery.external_secrets import PREFLIGHT
-from workflows.keystone import korc
-from workflows.keystoneapplicationcredential.decide import password_state
-from workflows.keystoneservice import manifests
-from workflows.keystoneservice.accounts import rotation
-from workflows.keystoneservice.accounts.account import decide_account
-from workflows.keystoneservice.accounts.password import desired_password
-from workflows.keystoneservice.delivering import delivery
-from workflows.keystoneservice.kind import live_credential
-from workflows.keystoneuser import decide as user_order
-from workflows.keystoneuser import manifests as user_manifests
-from workflows.keystoneuser import reasons as user_reasons
-from workflows.keystoneuser import schedule as user_schedule
-from workflows.logins import passwords, schedule
-from workflows.logins.login import PasswordState
-from workflows.reconcile.observed import Body, reference_to
 
 SERVICE = registration()
 OWN = SERVICE.children
@@ -80,9 +78,9 @@ def test_requested_rotation_waits_for_a_trial_fetch_only_if_clients_have_a_passw
 
 
 def test_scheduled_rotation_is_not_repeated_while_the_status_or_keystone_lags() -> None:
-    assert schedule.is_due(OWN, USER, NOW, 1, NOW)
-    assert not schedule.is_due(OWN, USER, NOW, None, NOW)
-    assert not schedule.is_due(OWN, CHANGING, NOW, 2, NOW)
+    assert passwords.is_due(OWN, USER, NOW, 1, NOW)
+    assert not passwords.is_due(OWN, USER, NOW, None, NOW)
+    assert not passwords.is_due(OWN, CHANGING, NOW, 2, NOW)
 
 
 def test_scheduled_rotation_needs_a_running_schedule_and_no_pause() -> None:
@@ -271,7 +269,7 @@ def test_leftover_push_secret_does_not_delay_a_rotation_if_backups_are_off() -> 
     source, delivered = (with_data(live(body), content) for body in direct.objects)
     delivered = with_meta(delivered, owner_references=direct.delivered_secret["metadata"]["ownerReferences"])
     assert (
-        user_schedule.scheduled_rotation_delay(
+        user_order.scheduled_rotation_delay(
             "team-a", (), direct, "", USER, seen(source, delivered, live(direct.push_secret()))
         )
         is None

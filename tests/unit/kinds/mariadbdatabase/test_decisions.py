@@ -7,25 +7,25 @@ from typing import Any
 
 import pytest
 
+from activities.api import gates as shared
+from activities.api.address import Address
+from activities.api.child import Child
+from activities.api.decision import Decision, ObjectKey, Observed, WriteOperation, fingerprint
+from activities.api.kinds import DATABASE, SECRET, SERVICE_ACCOUNT
+from activities.api.naming import FIELD_MANAGER
+from activities.api.openbao import CLIENT_KEYS, OpenBaoAddress, VaultProvider
+from activities.api.removal import RemovalDecision
+from activities.api.verdict import Verdict
+from activities.delivery import database_engine
+from activities.delivery.secret import delivered_name
+from activities.kinds.mariadbdatabase import delivery, manifests, provision, reasons, removal, sql
+from activities.kinds.mariadbdatabase import kind as gates
+from activities.kinds.mariadbdatabase.kind import KIND, skipped_delivery
+from activities.kinds.mariadbdatabase.manifests import DatabaseOrder
+from activities.kinds.mariadbdatabase.provision import decide_credential
+from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseSpec
+from activities.kinds.mariadbdatabase.sql import SchemaName, is_system_schema
 from tests.support.decisions.databases import Object, order, ordered, plane
-from workflows.api.child import Child
-from workflows.api.kinds import DATABASE, SECRET, SERVICE_ACCOUNT
-from workflows.api.openbao import CLIENT_KEYS, OpenBaoAddress, VaultProvider
-from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
-from workflows.children.removal import RemovalDecision
-from workflows.delivery import database_engine
-from workflows.delivery.address import Address
-from workflows.delivery.secret import delivered_name
-from workflows.mariadbdatabase import delivery, gates, manifests, provision, reasons, removal, schema, users
-from workflows.mariadbdatabase.credential import decide_credential
-from workflows.mariadbdatabase.identifiers import SchemaName, is_system_schema
-from workflows.mariadbdatabase.kind import KIND, skipped_delivery
-from workflows.mariadbdatabase.manifests import DatabaseOrder
-from workflows.reconcile import gates as shared
-from workflows.reconcile.decision import Decision, WriteOperation
-from workflows.reconcile.naming import FIELD_MANAGER
-from workflows.reconcile.observed import ObjectKey, Observed, fingerprint
-from workflows.reconcile.verdict import Verdict
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 READY = {"conditions": [{"type": "Ready", "status": "True", "reason": "Ready"}]}
@@ -178,7 +178,7 @@ def test_the_servers_own_schemas_are_reserved_in_any_case() -> None:
 
 
 def test_openbao_role_has_exactly_the_expected_statements_and_ttls() -> None:
-    assert users.role("tenant_a_b", "openstack") == {
+    assert sql.role("tenant_a_b", "openstack") == {
         "db_name": "keystone-openstack",
         "creation_statements": [
             "CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';",
@@ -186,7 +186,7 @@ def test_openbao_role_has_exactly_the_expected_statements_and_ttls() -> None:
         ],
         "revocation_statements": [
             "ALTER USER IF EXISTS '{{name}}'@'%' ACCOUNT LOCK;",
-            users.revoke_user_sql("tenant_a_b")[1],
+            sql.revoke_user_sql("tenant_a_b")[1],
         ],
         "default_ttl": 172800,
         "max_ttl": 259200,
@@ -203,7 +203,7 @@ def test_openbao_role_has_exactly_the_expected_statements_and_ttls() -> None:
     ],
 )
 def test_schema_is_read_from_a_stored_grant_only_if_it_is_an_identifier(grant, name):
-    assert users.granted_schema({"creation_statements": ["CREATE USER x", grant]}) == (name or None)
+    assert sql.granted_schema({"creation_statements": ["CREATE USER x", grant]}) == (name or None)
 
 
 def test_a_schema_is_claimed_by_statements_that_make_no_user() -> None:
@@ -216,21 +216,21 @@ def test_a_schema_is_claimed_by_statements_that_make_no_user() -> None:
         "SET @c5c3 = IF(EXISTS(SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA='reports'),"
         " (SELECT 1 UNION ALL SELECT 2), 0)"
     )
-    claiming = schema.create_script("reports", "u1", "openstack")
+    claiming = sql.create_script("reports", "u1", "openstack")
     made = "CREATE DATABASE IF NOT EXISTS `reports` CHARACTER SET utf8mb4 COMMENT 'u1'"
     assert claiming["creation_statements"] == [others, made, others]
     assert claiming["db_name"] == "keystone-openstack"
     drop = "SET STATEMENT lock_wait_timeout=1, innodb_lock_wait_timeout=1 FOR DROP DATABASE IF EXISTS `reports`"
-    stop = users.stop_events("reports")
+    stop = sql.stop_events("reports")
     for with_data, statements in ((True, [others, stop, drop]), (False, [others, filled, stop, drop])):
-        role = schema.drop_script("reports", "u1", "openstack", with_data=with_data)
+        role = sql.drop_script("reports", "u1", "openstack", with_data=with_data)
         assert role["creation_statements"] == statements
 
 
 @pytest.mark.parametrize("ttl", [172800, "172800", "172800s", "48h", "48h0m0s", "2d"])
 def test_a_stored_role_compares_equal_whatever_unit_its_times_have(ttl: object) -> None:
-    wanted = users.role("a", "ns")
-    assert users.is_same_role({**wanted, "default_ttl": ttl, "rollback_statements": []}, wanted)
+    wanted = sql.role("a", "ns")
+    assert sql.is_same_role({**wanted, "default_ttl": ttl, "rollback_statements": []}, wanted)
 
 
 @pytest.mark.parametrize(
@@ -241,13 +241,13 @@ def test_a_stored_role_compares_equal_whatever_unit_its_times_have(ttl: object) 
         {"default_ttl": "soon"},
         {"default_ttl": True},
         {"creation_statements": ["CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';"]},
-        {"creation_statements": list(reversed(users.role("a", "ns")["creation_statements"]))},
+        {"creation_statements": list(reversed(sql.role("a", "ns")["creation_statements"]))},
         {"db_name": "keystone-other"},
     ],
 )
 def test_stored_role_with_any_changed_field_compares_unequal(change: Object) -> None:
-    wanted = users.role("a", "ns")
-    assert not users.is_same_role({**wanted, **change}, wanted)
+    wanted = sql.role("a", "ns")
+    assert not sql.is_same_role({**wanted, **change}, wanted)
 
 
 # -- gates -------------------------------------------------------------------------------------------------------------

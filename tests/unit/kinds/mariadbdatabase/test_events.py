@@ -7,10 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.watcher.handlers import House
-from tests.support.watcher.objects import Object, order, plane, with_condition
-from watcher.events.sources import sources_of
-from workflows.api.kinds import (
+from activities.api.kinds import (
     CLUSTER_SECRET_STORE,
     CONTROL_PLANE,
     DATABASE,
@@ -21,10 +18,13 @@ from workflows.api.kinds import (
     VAULT_DYNAMIC_SECRET,
     Kind,
 )
-from workflows.mariadbdatabase import removal
-from workflows.mariadbdatabase.kind import KIND
-from workflows.reconcile.naming import ownership_labels
-from workflows.reconcile.order import OrderRef
+from activities.api.naming import ownership_labels
+from activities.api.order import OrderRef
+from activities.kinds.mariadbdatabase import removal
+from activities.kinds.mariadbdatabase.kind import KIND
+from tests.support.watcher.handlers import House
+from tests.support.watcher.objects import Object, order, plane, with_condition
+from watcher.events.mapping import sources_of
 from workflows.registry import REGISTRY
 
 EDGE = "edge-1"

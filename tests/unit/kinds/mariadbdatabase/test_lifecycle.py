@@ -11,15 +11,25 @@ from unittest import mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import DATABASE, EXTERNAL_SECRET, MARIADB, MARIADB_DATABASE, VAULT_DYNAMIC_SECRET
+from activities.api.requests import ROTATE_NOW
 from activities.clients.errors import OpenBaoError
-from activities.kinds.mariadbdatabase import checks, revocation
-from activities.kinds.mariadbdatabase.context import DatabaseContext, keystone_cluster, read_claim
-from activities.kinds.mariadbdatabase.openbao import OpenBaoUnusable, usable_openbao
-from activities.kinds.mariadbdatabase.operations import Operation
-from activities.kinds.mariadbdatabase.removal import schema
-from activities.kinds.mariadbdatabase.servers import ReplicatedServers
-from activities.projection import claims
-from activities.projection.errors import StepExpired
+from activities.engine import claims
+from activities.engine.errors import StepExpired
+from activities.kinds.mariadbdatabase.manifests import (
+    SCHEMA_KEY,
+    SCHEMA_LOST,
+    checking_role_name,
+    claim,
+    database,
+    mariadb,
+)
+from activities.kinds.mariadbdatabase.provision import revocation_due
+from activities.kinds.mariadbdatabase.removal import DATABASES, GENERATORS, SchemaDisposition
+from activities.kinds.mariadbdatabase.sql import DatabaseUsers
+from activities.kinds.mariadbdatabase.steps import provision, revocation, schema
+from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, Operation, keystone_cluster, read_claim
+from activities.kinds.mariadbdatabase.steps.revocation import OpenBaoUnusable, ReplicatedServers, usable_openbao
 from tests.support import clock
 from tests.support.decisions.databases import plane
 from tests.support.decisions.objects import seen
@@ -31,12 +41,6 @@ from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.first_order import lose, provisioned
 from tests.support.stories.tenants import reported
 from tests.support.world import run, run_attempt
-from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, MARIADB, MARIADB_DATABASE, VAULT_DYNAMIC_SECRET
-from workflows.api.requests import ROTATE_NOW
-from workflows.mariadbdatabase.credential import revocation_due
-from workflows.mariadbdatabase.manifests import SCHEMA_KEY, SCHEMA_LOST, checking_role_name, claim, database, mariadb
-from workflows.mariadbdatabase.removal import DATABASES, GENERATORS, SchemaDisposition
-from workflows.mariadbdatabase.users import DatabaseUsers
 from workflows.registry import REGISTRY
 
 
@@ -162,7 +166,7 @@ async def test_foreign_schema_is_reported_if_it_appears_before_or_during_the_rep
     ctx = database_context()
     await claims.claim(ctx.management, "openstack", claim(ctx.order), ctx.inputs.ref.workflow_id, {SCHEMA_KEY: "key"})
     session = session_with(mock.AsyncMock(side_effect=[False, was_dropped, False]))
-    assert (await checks.check_user_and_schema(ctx, seen(), session, b"ann")).lost_key == "key"
+    assert (await provision.check_user_and_schema(ctx, seen(), session, b"ann")).lost_key == "key"
     assert bool((await read_claim(ctx, claim(ctx.order))).lost_at) is was_dropped
 
 
@@ -171,7 +175,7 @@ async def test_outage_of_openbao_does_not_hide_the_loss_of_a_schema() -> None:
     ctx = database_context(status={"databaseName": "shop"})
     session = session_with(mock.AsyncMock(side_effect=OpenBaoError("sealed", 503)))
     with pytest.raises(OpenBaoError):
-        await checks.record_loss_if_missing(ctx, session)
+        await provision.record_loss_if_missing(ctx, session)
 
 
 @clock.virtual

@@ -4,6 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from activities.api.address import Address
+from activities.api.decision import Body, ObjectKey
+from activities.kinds.mariadbdatabase import delivery, manifests, provision, removal
+from activities.kinds.mariadbdatabase import sql as mariadbdatabase_sql
+from activities.kinds.mariadbdatabase.kind import PLANE_USE
+from activities.kinds.mariadbdatabase.removal import SchemaDisposition
 from tests.support.decisions.databases import ordered, plane
 from tests.support.decisions.objects import (
     ORDER,
@@ -18,11 +24,6 @@ from tests.support.decisions.objects import (
     with_meta,
     with_spec,
 )
-from workflows.delivery.address import Address
-from workflows.mariadbdatabase import credential, delivery, manifests, provision, removal, schema, users
-from workflows.mariadbdatabase.plane import PLANE_USE
-from workflows.mariadbdatabase.removal import SchemaDisposition
-from workflows.reconcile.observed import Body, ObjectKey
 
 WANTED = ordered()
 REVOKING = WANTED.model_copy(update={"revokes": "1"})
@@ -97,44 +98,46 @@ def test_name_that_is_too_long_for_a_grant_is_rejected() -> None:
 
 def test_new_schema_is_not_created_for_the_users_of_an_earlier_one() -> None:
     def statements(*, is_new: bool) -> list[str]:
-        return schema.create_script("shop", "key", "openstack", is_new=is_new)["creation_statements"]
+        return mariadbdatabase_sql.create_script("shop", "key", "openstack", is_new=is_new)["creation_statements"]
 
     assert len(statements(is_new=True)) == len(statements(is_new=False)) + 2
 
 
 def test_revocation_is_done_only_if_the_orders_own_child_records_it() -> None:
     recording = annotated(FETCH, {manifests.REVOKED_UP_TO: "1"})
-    assert not credential.must_revoke(REVOKING, seen(recording))
-    assert credential.must_revoke(REVOKING, seen(foreign(recording)))
-    assert not credential.new_requests(REVOKING, seen(foreign(FETCH)))
+    assert not provision.must_revoke(REVOKING, seen(recording))
+    assert provision.must_revoke(REVOKING, seen(foreign(recording)))
+    assert not provision.new_requests(REVOKING, seen(foreign(FETCH)))
 
 
 def test_order_is_not_ready_with_a_revoked_or_dropped_user() -> None:
-    assert credential.decide_credential(WANTED, seen(*COMPLETE)).verdict.status
-    assert not credential.decide_credential(
-        WANTED, seen(*COMPLETE), credential.ServerReport(dropped_user="ann")
+    assert provision.decide_credential(WANTED, seen(*COMPLETE)).verdict.status
+    assert not provision.decide_credential(
+        WANTED, seen(*COMPLETE), provision.ServerReport(dropped_user="ann")
     ).verdict.status
     for request, stays_ready in ((REVOKING, False), (WANTED.model_copy(update={"replaces": "1"}), True)):
-        (record,) = credential.decide_credential(request, seen(*COMPLETE)).writes
+        (record,) = provision.decide_credential(request, seen(*COMPLETE)).writes
         recording = annotated(FETCH, record.body["metadata"]["annotations"])
-        assert credential.decide_credential(request, seen(*COMPLETE, recording)).verdict.status is stays_ready
+        assert provision.decide_credential(request, seen(*COMPLETE, recording)).verdict.status is stays_ready
 
 
 def test_incomplete_credential_is_not_delivered() -> None:
-    assert not credential.has_login(WANTED, seen(with_data(FETCHED, {"username": "ann"})))
+    assert not provision.has_login(WANTED, seen(with_data(FETCHED, {"username": "ann"})))
     content = delivery.SecretContent(address=Address(host="mariadb", port=3306), data={"username": "ann"})
     assert not delivery.decide_delivery(WANTED, content, None).writes
 
 
 def test_locked_users_are_dropped_only_for_a_known_schema() -> None:
-    known = users.DatabaseUsers(schema="shop", delivered_user=b"ann", keystone_namespace="openstack")
+    known = mariadbdatabase_sql.DatabaseUsers(schema="shop", delivered_user=b"ann", keystone_namespace="openstack")
     unknown = replace(known, schema="")
     assert (
-        users.disconnect_script(known, drop_locked=True)
-        != users.disconnect_script(known)
-        != users.disconnect_script(unknown)
+        mariadbdatabase_sql.disconnect_script(known, drop_locked=True)
+        != mariadbdatabase_sql.disconnect_script(known)
+        != mariadbdatabase_sql.disconnect_script(unknown)
     )
-    assert users.disconnect_script(unknown, drop_locked=True) == users.disconnect_script(unknown)
+    assert mariadbdatabase_sql.disconnect_script(unknown, drop_locked=True) == mariadbdatabase_sql.disconnect_script(
+        unknown
+    )
 
 
 def test_service_account_is_created_again_if_the_fetch_fails() -> None:
@@ -147,14 +150,14 @@ def test_service_account_is_created_again_if_the_fetch_fails() -> None:
 
 
 def test_revocation_is_recorded_although_the_fetched_secret_is_empty() -> None:
-    (record,) = credential.decide_credential(REVOKING, seen(*COMPLETE, with_data(FETCHED, {}))).writes
+    (record,) = provision.decide_credential(REVOKING, seen(*COMPLETE, with_data(FETCHED, {}))).writes
     assert record.body["metadata"]["annotations"] == {manifests.REVOKED_UP_TO: "1"}
 
 
 def test_open_connections_are_recorded_only_with_a_revocation() -> None:
-    report = credential.ServerReport(connections_left="Some connections are open.")
+    report = provision.ServerReport(connections_left="Some connections are open.")
     for request, expected in ((REVOKING, True), (WANTED.model_copy(update={"replaces": "1"}), False)):
-        (record,) = credential.decide_credential(request, seen(*COMPLETE), report).writes
+        (record,) = provision.decide_credential(request, seen(*COMPLETE), report).writes
         assert (report.connections_left in record.body["metadata"]["annotations"].values()) is expected
 
 
@@ -162,8 +165,8 @@ def test_scripts_never_select_users_by_an_empty_name_or_schema() -> None:
     def sql(script: Body) -> str:
         return " ".join(script["creation_statements"])
 
-    known = users.DatabaseUsers(schema="shop", delivered_user=b"ann", keystone_namespace="openstack")
-    for script in (users.disconnect_script, users.check_revoked_script):
+    known = mariadbdatabase_sql.DatabaseUsers(schema="shop", delivered_user=b"ann", keystone_namespace="openstack")
+    for script in (mariadbdatabase_sql.disconnect_script, mariadbdatabase_sql.check_revoked_script):
         assert "='shop'" in sql(script(known))
         assert "=X'616e6e'" in sql(script(known))
         assert "=''" not in sql(script(replace(known, schema="")))

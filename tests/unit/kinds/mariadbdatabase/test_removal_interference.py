@@ -9,35 +9,31 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from activities.api.decision import reference
+from activities.api.kinds import MARIADB, SECRET, VAULT_DYNAMIC_SECRET
+from activities.api.removal import RemovalDecision
 from activities.clients.errors import NotServed
-from activities.kinds.mariadbdatabase import checks, provision
-from activities.kinds.mariadbdatabase.context import DatabaseContext
-from activities.kinds.mariadbdatabase.evidence import possible_users, update_record
-from activities.kinds.mariadbdatabase.openbao import OpenBaoUnusable, usable_openbao
-from activities.kinds.mariadbdatabase.record import TeardownRecord, save_record
-from activities.kinds.mariadbdatabase.removal import access, children, data, replicas, schema
-from activities.kinds.mariadbdatabase.servers import ReplicatedServers
-from activities.projection import claims
-from activities.projection.errors import StepObsolete
+from activities.engine import claims
+from activities.engine.errors import StepObsolete
+from activities.kinds.mariadbdatabase import manifests, teardown
+from activities.kinds.mariadbdatabase.removal import SchemaDisposition, SchemaProgress
+from activities.kinds.mariadbdatabase.steps import provision, schema
+from activities.kinds.mariadbdatabase.steps.context import DatabaseContext
+from activities.kinds.mariadbdatabase.steps.evidence import TeardownRecord, possible_users, save_record, update_record
+from activities.kinds.mariadbdatabase.steps.revocation import OpenBaoUnusable, ReplicatedServers, usable_openbao
 from tests.support import clock
 from tests.support.decisions.objects import live, seen
 from tests.support.steps.contexts import has_written, put, writes_only_under_guard
 from tests.support.steps.databases import database_context, deleted_schema, issue_certificate, session_with
 from tests.support.things import NOW
 from tests.support.world import run_attempt
-from workflows.api.kinds import MARIADB, SECRET, VAULT_DYNAMIC_SECRET
-from workflows.children.removal import RemovalDecision
-from workflows.mariadbdatabase import manifests
-from workflows.mariadbdatabase.removal import SchemaDisposition
-from workflows.mariadbdatabase.schema_removal import SchemaProgress
-from workflows.reconcile.observed import reference
 
 
 @clock.virtual
 async def test_secret_that_has_lost_its_owner_is_deleted_only_under_the_guard() -> None:
     ctx = database_context()
     await put(ctx, reference(SECRET, "openstack", manifests.credentials_name(ctx.inputs.ref)), labels=ctx.marks.labels)
-    await writes_only_under_guard(ctx, children._delete_unowned_secret)
+    await writes_only_under_guard(ctx, teardown._delete_unowned_secret)
 
 
 @clock.virtual
@@ -47,7 +43,7 @@ async def test_secret_with_an_owner_is_left_to_the_garbage_collector() -> None:
     owners = [{"apiVersion": "v1", "kind": "Secret", "name": "owner", "uid": owner["metadata"]["uid"]}]
     secret = reference(SECRET, "openstack", manifests.credentials_name(ctx.inputs.ref))
     await put(ctx, secret, labels=ctx.marks.labels, ownerReferences=owners)
-    assert not await has_written(ctx, children._delete_unowned_secret(ctx))
+    assert not await has_written(ctx, teardown._delete_unowned_secret(ctx))
 
 
 @clock.virtual
@@ -58,7 +54,7 @@ async def test_step_that_becomes_obsolete_after_it_records_a_loss_creates_no_sch
     ctx.guard.check.side_effect = [None, StepObsolete("obsolete")]
     session = session_with(AsyncMock(side_effect=[False, True, True]))
     with pytest.raises(StepObsolete):
-        await checks.check_user_and_schema(ctx, seen(), session, b"ann")
+        await provision.check_user_and_schema(ctx, seen(), session, b"ann")
     assert session.run.await_count == 2
 
 
@@ -130,7 +126,7 @@ async def test_name_of_a_schema_without_a_key_stays_claimed_while_access_may_be_
     removing = RemovalDecision(remaining=("Database",) if "Database left" in state else ())
     projection = SimpleNamespace(drive=AsyncMock(return_value=removing))
     is_confirmed = "unconfirmed" not in state
-    await data._remove(ctx, deleted_schema(ctx, fate), projection, is_revoked=False, is_confirmed=is_confirmed)
+    await teardown._remove(ctx, deleted_schema(ctx, fate), projection, is_revoked=False, is_confirmed=is_confirmed)
     assert [SchemaDisposition.KEPT] * keep.await_count + [SchemaDisposition.RELEASED] * release.await_count == settled
     assert (free.called, add_key.called) == (frees_name, adds_key)
 
@@ -181,8 +177,8 @@ async def test_without_the_plane_users_are_locked_only_if_role_and_server_are_kn
     monkeypatch: pytest.MonkeyPatch, missing: str
 ) -> None:
     ctx = served_context() if missing == "role" else await recorded_context(has_server=missing != "server")
-    confirm = stub(monkeypatch, access, "confirm_revoked")
-    await run_attempt(1, access._confirm, without_plane(ctx))
+    confirm = stub(monkeypatch, teardown, "confirm_revoked")
+    await run_attempt(1, teardown._confirm_revocation, without_plane(ctx))
     assert confirm.called is (not missing)
 
 
@@ -193,7 +189,7 @@ async def test_connections_to_another_orders_schema_are_not_awaited(is_taken: bo
     if is_taken:
         await claims.claim(ctx.management, "openstack", manifests.claim(ctx.order), "another", {})
     servers = SimpleNamespace(has_replicas=True, confirm=AsyncMock(return_value={}))
-    await run_attempt(1, replicas.confirm_on_all_servers, without_plane(ctx), servers)
+    await run_attempt(1, teardown.confirm_on_all_servers, without_plane(ctx), servers)
     assert servers.confirm.called is not is_taken
 
 
@@ -222,7 +218,7 @@ async def test_only_a_new_order_ends_the_access_that_is_left_on_its_name(
     monkeypatch: pytest.MonkeyPatch, is_new: bool
 ) -> None:
     ctx = database_context() if is_new else served_context()
-    stub(monkeypatch, checks, "record_loss_if_missing")
+    stub(monkeypatch, provision, "record_loss_if_missing")
     close = stub(monkeypatch, ReplicatedServers, "close_leftovers")
     labels = {manifests.SCHEMA_KEY: "key"}
     await claims.claim(ctx.management, "openstack", manifests.claim(ctx.order), ctx.inputs.ref.workflow_id, labels)

@@ -11,27 +11,23 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from activities.api.decision import reference
+from activities.api.kinds import LEASE, MARIADB_DATABASE, SECRET
+from activities.api.openbao import CLIENT
 from activities.clients.errors import OpenBaoError
-from activities.kinds.mariadbdatabase import checks, evidence, revocation
-from activities.kinds.mariadbdatabase.context import DatabaseContext, reissuing_untrusted_certificate
-from activities.kinds.mariadbdatabase.operations import Operation
-from activities.kinds.mariadbdatabase.record import TeardownRecord, delete_record, save_record
-from activities.kinds.mariadbdatabase.removal import schema
-from activities.projection import claims
+from activities.engine import claims
+from activities.kinds.mariadbdatabase import manifests
+from activities.kinds.mariadbdatabase.removal import SchemaDisposition, SchemaProgress
+from activities.kinds.mariadbdatabase.sql import DatabaseUsers, SchemaName
+from activities.kinds.mariadbdatabase.steps import evidence, provision, revocation, schema
+from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, Operation, reissuing_untrusted_certificate
+from activities.kinds.mariadbdatabase.steps.evidence import TeardownRecord, delete_record, save_record
 from tests.support import clock
 from tests.support.decisions.databases import plane
 from tests.support.decisions.objects import seen
 from tests.support.steps.contexts import context, has_written, put, with_order, writes_only_under_guard
 from tests.support.steps.databases import database_context, deleted_schema, issue_certificate, session_with
 from tests.support.things import NOW
-from workflows.api.kinds import LEASE, MARIADB_DATABASE, SECRET
-from workflows.api.openbao import CLIENT
-from workflows.mariadbdatabase import manifests
-from workflows.mariadbdatabase.identifiers import SchemaName
-from workflows.mariadbdatabase.removal import SchemaDisposition
-from workflows.mariadbdatabase.schema_removal import SchemaProgress
-from workflows.mariadbdatabase.users import DatabaseUsers
-from workflows.reconcile.observed import reference
 
 
 async def drop(fate: SchemaDisposition, *results: object, had_children: bool = True, had_role: bool = False) -> Any:
@@ -149,7 +145,7 @@ async def test_client_certificate_is_deleted_only_if_it_is_untrusted_and_cert_ma
 async def test_dropped_schema_is_created_again_only_under_the_orders_own_keyed_claim(obstacle: str) -> None:
     async def check(ctx: DatabaseContext) -> None:
         session.run = session.query = AsyncMock(side_effect=[False, obstacle != "foreign schema", True])
-        await checks.check_user_and_schema(ctx, seen(), session, b"ann")
+        await provision.check_user_and_schema(ctx, seen(), session, b"ann")
 
     ctx, session = with_order(database_context(), paused="paused" if obstacle == "paused" else ""), SimpleNamespace()
     holder = "another" if obstacle == "another holder" else ctx.inputs.ref.workflow_id
@@ -163,7 +159,7 @@ async def test_dropped_schema_is_created_again_only_under_the_orders_own_keyed_c
 async def test_user_that_has_lost_its_access_is_reported() -> None:
     ctx = database_context(status={"credentialsRefreshedAt": ""})
     assert (
-        await checks.check_user_and_schema(ctx, seen(), session_with(AsyncMock(return_value=False)), b"ann")
+        await provision.check_user_and_schema(ctx, seen(), session_with(AsyncMock(return_value=False)), b"ann")
     ).dropped_user
 
 

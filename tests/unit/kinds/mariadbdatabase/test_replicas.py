@@ -7,14 +7,14 @@ import time
 
 import pytest
 
+from activities.api.kinds import CONTROL_PLANE, LEASE
 from activities.clients.errors import ClusterError, OpenBaoError
+from activities.kinds.mariadbdatabase.delivery import MAY_STAY_OPEN
 from tests.support.stories.database_access import ENDS, connected, delete, revoke, rotate_now
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.known import in_memory
 from tests.support.stories.replicas import with_replica
 from tests.support.stories.story import ready
-from workflows.api.kinds import CONTROL_PLANE, LEASE
-from workflows.mariadbdatabase.servers import MAY_STAY_OPEN
 
 
 async def is_claimed(story):

@@ -7,15 +7,15 @@ from dataclasses import replace
 
 import pytest
 
+from activities.api.kinds import DATABASE, LEASE
 from activities.clients.errors import OpenBaoError
+from activities.kinds.mariadbdatabase import manifests
+from activities.kinds.mariadbdatabase.delivery import OPEN_CONNECTIONS
 from tests.support.runner import Runner
 from tests.support.stories.database_access import ENDS, connected, delete, rotate_now
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
-from workflows.api.kinds import DATABASE, LEASE
-from workflows.mariadbdatabase import manifests
-from workflows.mariadbdatabase.delivery import OPEN_CONNECTIONS
 
 
 @ENDS

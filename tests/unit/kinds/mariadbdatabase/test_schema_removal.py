@@ -6,8 +6,13 @@ from itertools import product
 
 import pytest
 
-from workflows.mariadbdatabase.removal import SchemaDisposition
-from workflows.mariadbdatabase.schema_removal import SchemaAction, SchemaProgress, SchemaState, decide_schema_actions
+from activities.kinds.mariadbdatabase.removal import (
+    SchemaAction,
+    SchemaDisposition,
+    SchemaProgress,
+    SchemaState,
+    decide_schema_actions,
+)
 
 # A cell lists the values to which its row applies, and `*` stands for all values.
 TABLE = """

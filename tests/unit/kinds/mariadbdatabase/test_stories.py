@@ -8,7 +8,14 @@ from collections.abc import Sequence
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import CERTIFICATE, LEASE, MARIADB, SECRET, VAULT_DYNAMIC_SECRET
+from activities.api.openbao import CLIENT
+from activities.api.requests import ROTATE_NOW
 from activities.clients.errors import UsersNotRevoked
+from activities.kinds.mariadbdatabase.delivery import live_credential
+from activities.kinds.mariadbdatabase.manifests import SCHEMA_KEY, SCHEMA_LOST, credentials_name, unrevoked_name
+from activities.kinds.mariadbdatabase.spec import REFRESH
+from activities.kinds.mariadbdatabase.sql import COLLATION
 from tests.support import clock
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.mariadb import Schema
@@ -18,13 +25,6 @@ from tests.support.stories.known import in_memory
 from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.story import ready
 from tests.support.world import run
-from workflows.api.kinds import CERTIFICATE, LEASE, MARIADB, SECRET, VAULT_DYNAMIC_SECRET
-from workflows.api.openbao import CLIENT
-from workflows.api.orders.mariadbdatabase import REFRESH
-from workflows.api.requests import ROTATE_NOW
-from workflows.mariadbdatabase.delivery import live_credential
-from workflows.mariadbdatabase.manifests import SCHEMA_KEY, SCHEMA_LOST, credentials_name, unrevoked_name
-from workflows.mariadbdatabase.schema import COLLATION
 
 KNOWN: dict[str, Sequence[str]] = {
     "a schema that was made while mariadb-operator held the Database": (

@@ -2,6 +2,10 @@
 
 import pytest
 
+from activities.api.kinds import CONTROL_PLANE, DATABASE, LEASE, SECRET
+from activities.kinds.mariadbdatabase import manifests
+from activities.kinds.mariadbdatabase.spec import REFRESH
+from activities.kinds.mariadbdatabase.sql import SchemaKey
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.mariadb import Schema
 from tests.support.stories.database_access import connected
@@ -10,10 +14,6 @@ from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.targets import forged_deletion, on_target, passes, set_uid, write
 from tests.support.stories.tenants import reported
-from workflows.api.kinds import CONTROL_PLANE, DATABASE, LEASE, SECRET
-from workflows.api.orders.mariadbdatabase import REFRESH
-from workflows.mariadbdatabase import manifests
-from workflows.mariadbdatabase.identifiers import SchemaKey
 from workflows.registry import REGISTRY
 
 

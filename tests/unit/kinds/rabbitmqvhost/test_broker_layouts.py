@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.kinds import RABBITMQ_CLUSTER, SECRET
 from activities.clients.rabbitmq import TlsVerification
 from deploy.local.authority import authority, issue
 from tests.support.fakes.rabbitmq import ADMIN
@@ -13,7 +14,6 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
 from tests.support.tenants import encoded
-from workflows.api.kinds import RABBITMQ_CLUSTER, SECRET
 
 story_test = in_memory(Vhosts)
 ONLY = {"secretName": "tls", "caSecretName": "clients", "disableNonTLSListeners": True}

@@ -4,19 +4,18 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from activities.api.address import Address
+from activities.api.children import ChildManifests
+from activities.api.controlplane import ControlPlane
+from activities.api.decision import ObjectKey, Observed, parse_child
+from activities.api.kinds import BROKER_PERMISSION, BROKER_USER, RABBITMQ_CLUSTER, SECRET
+from activities.api.order import OrderRef
+from activities.api.rotation import CredentialStatus, Schedule
+from activities.delivery.secret import delivered_reference
+from activities.kinds.rabbitmqvhost import delivery, topology
+from activities.kinds.rabbitmqvhost.bus import BrokerCluster, BrokerReport, broker_address
+from activities.kinds.rabbitmqvhost.users import UserGenerations, UserTerms
 from tests.support.vhosts import tags_of
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, RABBITMQ_CLUSTER, SECRET
-from workflows.api.rotation import CredentialStatus, Schedule
-from workflows.children.manifests import ChildManifests
-from workflows.delivery.address import Address
-from workflows.delivery.secret import delivered_reference
-from workflows.rabbitmqvhost import delivery, topology
-from workflows.rabbitmqvhost.bus import BrokerReport
-from workflows.rabbitmqvhost.cluster import BrokerCluster, broker_address
-from workflows.rabbitmqvhost.users import UserGenerations, UserTerms
-from workflows.reconcile.observed import ObjectKey, Observed, parse_child
-from workflows.reconcile.order import OrderRef
 
 NOW = datetime(2026, 6, 1, tzinfo=UTC)
 ORDER, FAR = (OrderRef.parse(f"RabbitMQVhost:team-a/jobs{where}") for where in ("", "@edge-1"))

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.kinds import BROKER_USER, RABBITMQ_CLUSTER
 from tests.support.stories.known import in_memory
 from tests.support.stories.ready_vhost import reasons, served
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
-from workflows.api.kinds import BROKER_USER, RABBITMQ_CLUSTER
 
 story_test = in_memory(Vhosts)
 ACCESS = ["management"]

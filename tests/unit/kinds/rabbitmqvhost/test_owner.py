@@ -7,15 +7,15 @@ from copy import deepcopy
 
 import pytest
 
+from activities.api.kinds import BROKER_VHOST, CONTROL_PLANE
+from activities.api.naming import ownership_labels
+from activities.api.order import OrderRef
 from tests.support.stories.handover_command import hand_over
 from tests.support.stories.known import in_memory
 from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.ready_vhost import reasons, served
 from tests.support.stories.vhosts import Vhosts
 from tests.support.vhosts import lose, tags_of, vanish
-from workflows.api.kinds import BROKER_VHOST, CONTROL_PLANE
-from workflows.reconcile.naming import ownership_labels
-from workflows.reconcile.order import OrderRef
 
 story_test = in_memory(Vhosts)
 RIVAL = OrderRef.parse("RabbitMQVhost:another/one")

@@ -8,6 +8,20 @@ from typing import Any
 
 import pytest
 
+from activities.api.address import Address
+from activities.api.child import Child
+from activities.api.children import REVOKED, ChildManifests
+from activities.api.controlplane import ControlPlane
+from activities.api.decision import Body, Decision, WriteOperation, fingerprint, reference
+from activities.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind
+from activities.api.removal import RemovalDecision
+from activities.api.rotation import CredentialStatus, Schedule
+from activities.kinds.rabbitmqvhost import provision, reasons, removal, topology
+from activities.kinds.rabbitmqvhost import users as repair
+from activities.kinds.rabbitmqvhost.bus import BrokerCluster, BrokerReport, LoginResult, LoginState, cluster_name
+from activities.kinds.rabbitmqvhost.kind import KIND
+from activities.kinds.rabbitmqvhost.topology import MADE_FOR, STRAY, TAG, IssuedUser, Topology
+from activities.kinds.rabbitmqvhost.users import UNUSED_SINCE, UserGenerations, UserTerms
 from tests.support.decisions.objects import (
     CHILDREN,
     ORDER,
@@ -31,21 +45,6 @@ from tests.support.decisions.objects import (
     writes,
 )
 from tests.support.things import NOW, condition
-from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind
-from workflows.api.rotation import CredentialStatus, Schedule
-from workflows.children.manifests import REVOKED, ChildManifests
-from workflows.children.removal import RemovalDecision
-from workflows.delivery.address import Address
-from workflows.rabbitmqvhost import provision, reasons, removal, repair, topology
-from workflows.rabbitmqvhost.bus import BrokerReport, LoginResult, LoginState, cluster_name
-from workflows.rabbitmqvhost.cluster import BrokerCluster
-from workflows.rabbitmqvhost.kind import KIND
-from workflows.rabbitmqvhost.topology import MADE_FOR, STRAY, TAG, IssuedUser, Topology
-from workflows.rabbitmqvhost.users import UNUSED_SINCE, UserGenerations, UserTerms
-from workflows.reconcile.decision import Decision, WriteOperation
-from workflows.reconcile.observed import Body, fingerprint, reference
 
 TOPOLOGY = Topology(CHILDREN, "rabbitmq", ORDER)
 VHOST = synced(TOPOLOGY.new_vhost({}))

@@ -9,16 +9,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from activities.clients import rabbitmq
-from activities.kinds.rabbitmqvhost import broker, children
-from activities.kinds.rabbitmqvhost.removal import delete_broker_users
-from tests.support import clock
-from tests.support.decisions.objects import foreign, live, seen, with_spec
-from tests.support.steps.contexts import context
-from tests.support.stories.first_order import lose, provisioned
-from tests.support.stories.story import ready
-from tests.support.stories.vhosts import Vhosts
-from workflows.api.kinds import (
+from activities.api.decision import Body, reference
+from activities.api.kinds import (
     BROKER_PERMISSION,
     BROKER_USER,
     BROKER_VHOST,
@@ -27,8 +19,16 @@ from workflows.api.kinds import (
     RABBITMQ_VHOST,
     SECRET,
 )
-from workflows.rabbitmqvhost.bus import BrokerReport
-from workflows.reconcile.observed import Body, reference
+from activities.clients import rabbitmq
+from activities.kinds.rabbitmqvhost.bus import BrokerReport
+from activities.kinds.rabbitmqvhost.steps import broker, children
+from activities.kinds.rabbitmqvhost.teardown import delete_broker_users
+from tests.support import clock
+from tests.support.decisions.objects import foreign, live, seen, with_spec
+from tests.support.steps.contexts import context
+from tests.support.stories.first_order import lose, provisioned
+from tests.support.stories.story import ready
+from tests.support.stories.vhosts import Vhosts
 
 
 async def edit_broker(story: Vhosts, **change: Body) -> None:

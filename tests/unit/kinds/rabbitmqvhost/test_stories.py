@@ -8,6 +8,8 @@ from unittest import mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
+from activities.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
+from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError, NotServed
 from tests.support.fakes.rabbitmq import ADMIN
 from tests.support.kinds import KINDS
@@ -21,8 +23,6 @@ from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
 from tests.support.vhosts import tags_of, vanish
 from tests.support.world import run
-from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 story_test = in_memory(Vhosts)

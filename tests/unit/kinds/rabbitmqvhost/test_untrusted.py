@@ -7,14 +7,14 @@ from unittest import mock
 
 import pytest
 
+from activities.api.kinds import BROKER_VHOST, SECRET
+from activities.api.naming import child_prefix
 from activities.clients.errors import ClusterError
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.targets import forged_deletion, on_target, passes, turns, write
 from tests.support.stories.vhosts import Vhosts
 from tests.support.vhosts import tags_of
-from workflows.api.kinds import BROKER_VHOST, SECRET
-from workflows.reconcile.naming import child_prefix
 
 story_test = in_memory(Vhosts)
 WITHOUT_OWNER = ["c5c3-orders"]

@@ -8,16 +8,16 @@ from datetime import UTC, datetime
 
 import pytest
 
+from activities.api import kinds
+from activities.api.openbao import PLANE_NAME, PLANE_NAMESPACE, TENANT_STORE
+from activities.api.order import OrderRef
+from activities.keystone import findings, korc
+from activities.keystone.findings import describe_rejected_admin
 from tests.support import clock
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, rejected
 from watcher.queue.probes import DependencyProbes
 from watcher.queue.resyncs import PeriodicResyncs
-from workflows.api import kinds
-from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE, TENANT_STORE
-from workflows.keystone import findings, korc
-from workflows.keystone.resync.rejection import describe_rejected_admin
-from workflows.reconcile.order import OrderRef
 from workflows.registry import with_planes
 
 PERIOD = 3600

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.watcher.handlers import DELETING, FINALIZER, House
-from tests.support.watcher.objects import Object, child, naming, order, plane, ready, ref, secret, with_condition
-from workflows.api.kinds import (
+from activities.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_APPLICATION_CREDENTIAL,
     KEYSTONE_PROJECT,
@@ -17,7 +15,9 @@ from workflows.api.kinds import (
     SECRET,
     Kind,
 )
-from workflows.reconcile.order import OrderRef, finalizer
+from activities.api.order import OrderRef, finalizer
+from tests.support.watcher.handlers import DELETING, FINALIZER, House
+from tests.support.watcher.objects import Object, child, naming, order, plane, ready, ref, secret, with_condition
 
 
 @pytest.fixture

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
+from activities.api.gates import AwaitedDependency
+from activities.api.kinds import KEYSTONE_CATALOG_ENTRY as ENTRY
+from activities.api.kinds import KEYSTONE_PROJECT as PROJECT
+from activities.api.kinds import KEYSTONE_ROLE_ASSIGNMENT as ROLE
+from activities.api.kinds import KEYSTONE_SERVICE as SERVICE
+from activities.api.kinds import KEYSTONE_USER as USER
+from activities.api.kinds import MARIADB_DATABASE as DATABASE
 from tests.support.watcher.dependencies import signalled
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import order, ready
-from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY as ENTRY
-from workflows.api.kinds import KEYSTONE_PROJECT as PROJECT
-from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT as ROLE
-from workflows.api.kinds import KEYSTONE_SERVICE as SERVICE
-from workflows.api.kinds import KEYSTONE_USER as USER
-from workflows.api.kinds import MARIADB_DATABASE as DATABASE
-from workflows.declaration.plane import AwaitedDependency
 from workflows.registry import REGISTRY
 
 COURSE = {"projectRef": {"name": "course"}}

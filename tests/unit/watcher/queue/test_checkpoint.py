@@ -15,9 +15,9 @@ from tests.support.fakes.scripted_apiserver import ScriptedApiServer, serving
 from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, secret, service
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.queue.checkpoint import FINGERPRINTS, NAME
-from watcher.queue.rates import RateLimits
 from watcher.queue.signals import SignalNotAccepted
+from watcher.queue.startup import FINGERPRINTS, NAME
+from watcher.queue.workqueue import RateLimits
 from workflows.registry import REGISTRY
 
 NAMES = "abcdefghijkl"

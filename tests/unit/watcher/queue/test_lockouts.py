@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 from datetime import UTC, datetime
 
+from activities.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
+from activities.api.order import OrderRef
 from tests.support import clock
 from tests.support.expiry import DAY, credential
 from tests.support.waiting import until
 from tests.support.watcher.objects import child, order, plane, ready, ref
 from tests.support.watcher.running import running
 from watcher.queue.signals import SignalNotAccepted
-from workflows.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
-from workflows.reconcile.order import OrderRef
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 

@@ -10,14 +10,13 @@ from unittest import mock
 
 import pytest
 
+from activities.api.order import OrderRef
 from tests.support import clock
 from tests.support.watcher.objects import Recorder, ref
 from watcher.index.orders import OrderIndex
+from watcher.queue.recovery import STUCK_SECONDS, StrandedRuns, StuckRuns
 from watcher.queue.signals import SignalNotAccepted
-from watcher.queue.stranded import StrandedRuns
-from watcher.queue.stuck import SEARCH_SECONDS, StuckRuns
 from watcher.standalone.server import SILENT_SECONDS, wait_until_unresponsive
-from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 
@@ -41,7 +40,7 @@ async def test_run_that_gets_stuck_again_and_again_is_restarted_with_growing_pau
 async def test_ten_runs_are_restarted_in_a_second_and_a_lockout_goes_first():
     lockout = OrderRef.parse("Lockout:openstack/lockout")
     orders = [ref("team-a", f"order-{number}") for number in range(100)]
-    restarts = await restarts_within(SEARCH_SECONDS + 1.95, [*orders, lockout])
+    restarts = await restarts_within(STUCK_SECONDS + 1.95, [*orders, lockout])
     assert [each for _, each in restarts] == [lockout, *orders[:19]]
 
 

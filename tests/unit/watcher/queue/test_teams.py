@@ -7,14 +7,14 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from activities.api import kinds
+from activities.api.order import finalizer
+from activities.api.requests import RESYNC_REQUESTED, ROTATE_NOW
 from tests.support import clock
 from tests.support.watcher.handlers import DELETING, House
 from tests.support.watcher.objects import Recorder, order
-from watcher.queue.blocked_deletions import signal_blocked
+from watcher.queue.overdue import signal_blocked
 from watcher.queue.workqueue import WorkQueue
-from workflows.api import kinds
-from workflows.api.requests import RESYNC_REQUESTED, ROTATE_NOW
-from workflows.reconcile.order import finalizer
 
 PROJECT = {"projectRef": {"name": "project"}}
 PAIR = {"userRef": {"name": "user"}, **PROJECT}

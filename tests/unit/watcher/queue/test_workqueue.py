@@ -13,9 +13,8 @@ from tests.support import clock
 from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, plane, ref
 from watcher.index.orders import OrderIndex
-from watcher.queue.rates import RateLimits
 from watcher.queue.signals import SignalNotAccepted
-from watcher.queue.workqueue import WorkQueue
+from watcher.queue.workqueue import RateLimits, WorkQueue
 from workflows.registry import REGISTRY
 
 DOWN = SignalNotAccepted("Temporal returned UNAVAILABLE", affects_all=True)

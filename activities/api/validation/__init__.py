@@ -1,0 +1,1 @@
+"""Validates what a target cluster returns, because its administrator controls the CRDs there."""

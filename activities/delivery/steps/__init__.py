@@ -1,0 +1,1 @@
+"""Writes delivered Secrets, and reads the secret stores."""

@@ -1,0 +1,1 @@
+"""Runs the steps of any kind: admission, children, claims, the write guard, teardown and status."""

@@ -1,0 +1,174 @@
+"""The write guard: a step may write only before its deadline, and only for the order that it was started for.
+
+A worker can be suspended at any line and resume minutes later. It must not create a child after the teardown has made
+its last check.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from typing import ClassVar, NamedTuple
+
+from activities.api.concurrency import run_concurrently
+from activities.api.controlplane import ControlPlane, is_paused, parse_plane_for_namespace
+from activities.api.gates import GateFailure
+from activities.api.kinds import CONTROL_PLANE, Kind
+from activities.api.order import OrderRef
+from activities.api.payloads import STEP_DEADLINE
+from activities.api.requests import ROTATE_NOW
+from activities.clients.kube.cluster import ClusterReader, Object
+from activities.engine.claims import ChildPrefix, PrefixOwner
+from activities.engine.errors import StepExpired, StepObsolete
+from activities.engine.writer import Writer
+
+
+class _ExpectedOrder(NamedTuple):
+    """The state that the order had when the step was scheduled, and must still have for a write."""
+
+    uid: str
+    generation: int
+    deleting: bool
+    gone: bool
+    revokes: str
+
+
+class WriteGuard:
+    """Stops a step that is late or obsolete. The step's `Writer` calls `check` before every write.
+
+    The first call reads the order and its ControlPlane again. The order must have the same uid and deletion state,
+    neither may be paused, and the ControlPlane must still allow the order's namespace. So after a pause, or the removal
+    of a namespace assignment, writes stop within `STEP_DEADLINE` plus one request. Any read that was sent after
+    `started_at` gives this guarantee, so concurrent steps share these reads.
+
+    gone              the order must still be absent, because a re-created order would own the children
+    started_at        `time.monotonic()` at the step's start; like Temporal's timeout, the deadline counts from there
+    planes            the cluster that has the ControlPlane
+    plane             `namespace/name` of the ControlPlane, or empty to skip reading it
+    check_assignment  checks the namespace assignment. A removal passes None
+    restoring         the order is reconciled although it is paused, as after `revoke --undo`
+    revokes           the `rotate --now` request that the step handles, if any
+    prefix            the order's child prefix, if it may be unclaimed. `check` then claims it
+    """
+
+    extends_deadline: ClassVar[bool] = False
+    """True for a guard whose `check` moves the deadline while the step is working."""
+
+    def __init__(
+        self,
+        order_cluster: ClusterReader,
+        kind: Kind,
+        ref: OrderRef,
+        uid: str,
+        *,
+        deleting: bool,
+        gone: bool = False,
+        generation: int = 0,
+        started_at: float,
+        planes: ClusterReader | None = None,
+        plane: str = "",
+        check_assignment: Callable[[ControlPlane | None], GateFailure | None] | None = None,
+        restoring: bool = False,
+        revokes: str = "",
+        prefix: ChildPrefix | None = None,
+    ) -> None:
+        self._order_cluster = order_cluster
+        self._kind = kind
+        self._ref = ref
+        self._expected = _ExpectedOrder(uid, generation, deleting, gone, revokes)
+        self._verified = False
+        self._planes = planes
+        self._plane = plane
+        self._check_assignment = check_assignment
+        self._restoring = restoring
+        self._started_at = started_at
+        self._prefix = prefix
+        self._prefix_owner = PrefixOwner()
+
+    @property
+    def seconds_left(self) -> float:
+        """Seconds until the deadline."""
+        return self._started_at + STEP_DEADLINE.total_seconds() - time.monotonic()
+
+    async def check(self) -> None:
+        """Raises `StepObsolete` if the step is obsolete, and `StepExpired` after the deadline."""
+        await self.check_order()
+        if self._prefix is None:
+            return
+        if self._prefix_owner.is_free:
+            # Claim the prefix only now, so that an order that merely waits has nothing to clean up.
+            self._prefix_owner = await self._prefix.claim(Writer(self._prefix.management, self.check_order))
+            self._check_deadline()
+        if not self._prefix_owner.is_own:
+            raise self._prefix_lost()
+
+    async def check_prefix_not_lost(self) -> None:
+        """Raises `StepObsolete` if another order has taken the prefix during a step that has not claimed it."""
+        if not self._prefix_owner.is_own:
+            await self._read_prefix_owner()
+        if self._prefix_owner.rival:
+            raise self._prefix_lost()
+
+    def _prefix_lost(self) -> StepObsolete:
+        """Returns the error that starts a new reconciliation, whose gate reports the collision."""
+        return StepObsolete(f"another order has the child prefix of {self._ref.key}")
+
+    async def check_order(self) -> None:
+        """Like `check`, but does not claim the prefix. A step can also call it to send the reads ahead of time."""
+        if not self._verified:
+            await run_concurrently(self._verify(), self._read_prefix_owner())
+            self._verified = True
+        self._check_deadline()
+
+    def _check_deadline(self) -> None:
+        if self.seconds_left <= 0:
+            raise StepExpired(f"the reconciliation step for {self._ref.key} exceeded its deadline")
+
+    async def _read_prefix_owner(self) -> None:
+        if self._prefix is not None:
+            self._prefix_owner = await self._prefix.read_owner_again()
+
+    async def _verify(self) -> None:
+        order, plane = await asyncio.gather(
+            self._order_cluster.reads.after(self._started_at, self._kind, self._ref.namespace, self._ref.name),
+            self._read_plane(),
+        )
+        self._check_order_unchanged(order["metadata"] if order else {})
+        if (_is_object_paused(order) and not self._restoring) or _is_object_paused(plane):
+            raise StepObsolete(f"{self._ref.key} is paused")
+        if self._check_assignment is not None:
+            gate = self._check_assignment(
+                parse_plane_for_namespace(plane, self._ref.namespace, self._ref.cluster) if plane else None
+            )
+            if gate is not None:
+                raise StepObsolete(f"{self._ref.key} can no longer be reconciled: {gate.reason}")
+
+    def _check_order_unchanged(self, meta: Object) -> None:
+        if self._expected.gone:
+            if meta:
+                raise StepObsolete(f"{self._ref.key} has been recreated")
+            return
+        if meta.get("uid") != self._expected.uid:
+            raise StepObsolete(f"{self._ref.key} no longer exists")
+        deleting = bool(meta.get("deletionTimestamp"))
+        if deleting != self._expected.deleting:
+            raise StepObsolete(f"{self._ref.key} is {'not ' if self._expected.deleting else ''}being deleted")
+        # This also applies to a deleted order, whose `deletionPolicy` can change while its teardown is waiting.
+        if 0 < self._expected.generation < meta.get("generation", 0):
+            raise StepObsolete(f"the spec of {self._ref.key} has changed")
+        # Reject an outdated `rotate --now` request, which would revoke the newest credential. This happens when a
+        # restored Temporal repeats steps that finished long ago.
+        request = (meta.get("annotations") or {}).get(ROTATE_NOW, "")
+        if self._expected.revokes and request not in ("", self._expected.revokes):
+            raise StepObsolete(f"{self._ref.key} has a newer rotation request")
+
+    async def _read_plane(self) -> Object | None:
+        namespace, _, name = self._plane.partition("/")
+        if self._planes is None or not name:
+            return None
+        return await self._planes.reads.after(self._started_at, CONTROL_PLANE, namespace, name)
+
+
+def _is_object_paused(live: Object | None) -> bool:
+    return live is not None and is_paused(live["metadata"].get("annotations"))

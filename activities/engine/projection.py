@@ -1,0 +1,509 @@
+"""The loop of a step: decide on the order's children, write, and decide again."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass
+from itertools import groupby
+from typing import Protocol, Self, TypeVar
+
+from temporalio.exceptions import ApplicationError
+
+from activities.api.child import Child
+from activities.api.children import first_differing_field
+from activities.api.concurrency import run_concurrently
+from activities.api.decision import Body, ObjectKey, Observed, Write, WriteOperation, mention, reference_to
+from activities.api.kinds import LEASE, SECRET, Kind
+from activities.api.order import OrderRef
+from activities.api.ownership import OwnershipMarks
+from activities.api.payloads import TRANSPORT_RETRY_FAILED, StepInput
+from activities.api.removal import ChildDeclaration
+from activities.clients import slots
+from activities.clients.errors import ClusterError, Conflict, error_context
+from activities.clients.kube.cluster import Object
+from activities.engine import claims
+from activities.engine.errors import ChangedBack
+from activities.engine.guard import WriteGuard
+from activities.engine.reader import Reader, Subscriptions
+from activities.engine.writer import Writer
+
+_log = logging.getLogger(__name__)
+
+
+# -- waking ------------------------------------------------------------------------------------------------------------
+# Finds the children of a step that are due to be woken. `activities.api.children` explains the mechanism.
+
+
+@dataclass
+class ControllerRetries:
+    """Collects, for the result of one activity, whether a controller is failing on a child.
+
+    in_progress  a child is failing, and the order has its controller try again about once a minute
+    due          a read-only check would have woken that controller
+    """
+
+    in_progress: bool = False
+    due: bool = False
+
+
+class ControllerWaker:
+    """Finds the order's children whose failing controller is to be woken. `is_teardown` is True for a deleted order."""
+
+    def __init__(
+        self,
+        declarations: Iterable[ChildDeclaration],
+        marks: OwnershipMarks,
+        retries: ControllerRetries,
+        *,
+        is_teardown: bool,
+    ) -> None:
+        self._controllers = {declaration.resource: declaration.controller for declaration in declarations}
+        self._marks = marks
+        self._removing = is_teardown
+        self.retries = retries
+
+    def examine(self, observed: Observed) -> tuple[Write, ...]:
+        """Records whether a child is failing, and returns the wake-ups that are due."""
+        writes: list[Write] = []
+        for child in observed.children.values():
+            controller = self._controllers.get(child.kind)
+            if controller is None or not self._marks.owns(child.metadata):
+                continue
+            if controller.is_retried(child, observed.now):
+                self.retries.in_progress = True
+            writes += controller.wake(child, observed, is_teardown=self._removing)
+        return tuple(writes)
+
+
+# -- writes ------------------------------------------------------------------------------------------------------------
+# Performs the writes of a decision. Each passes the write guard, and is bound to the object that the step has read.
+
+Fill = Callable[[Object], Object]
+"""Adds the values to a Secret's manifest just before the write, so that no decision receives them."""
+
+_NO_VERSION = "1"
+"""A resourceVersion that no child has. An apply with it creates a missing object, and conflicts with any other."""
+
+
+class DecisionWriter:
+    """Performs one step's writes, and records their responses in the reader's cache."""
+
+    def __init__(self, reader: Reader, ref: OrderRef, marks: OwnershipMarks, writer: Writer, fill: Fill) -> None:
+        self._reader = reader
+        self._cache = reader.cache
+        self._ref = ref
+        self._marks = marks
+        self._writer = writer
+        self._fill = fill
+        self._name_was_taken = False
+
+    async def perform(self, writes: Iterable[Write]) -> None:
+        """Performs the writes in order. Consecutive creates, applies or deletes of one kind run concurrently.
+
+        All of those finish before the first failure is raised. Claims are sequential, because two orders that want the
+        same two identities could otherwise get one each.
+        """
+        self._name_was_taken = False
+        for (act, _), alike in groupby(writes, key=lambda write: (write.operation, write.kind)):
+            if self._name_was_taken:
+                # A create has found an existing object that the decision did not know about. Skip the remaining writes,
+                # because they could refer to that object.
+                return
+            if act in (WriteOperation.CREATE, WriteOperation.APPLY, WriteOperation.DELETE):
+                # Check the write guard once up front, or each concurrent write would read the order.
+                await self._writer.check()
+                await run_concurrently(*map(self._perform, alike))
+            else:
+                for write in alike:
+                    await self._perform(write)
+
+    async def _perform(self, write: Write) -> None:
+        with error_context(write.context, write.denial_hint):
+            await self._writer.check()
+            live = self._cache.children.get(write.key)
+            match write.operation:
+                case WriteOperation.CLAIM:
+                    await self._claim(write)
+                case WriteOperation.READ_CLAIM:
+                    await self._reader.get_claim(write.key)
+                case WriteOperation.READ_BESIDE_PLANES:
+                    await self._reader.get_beside_planes(write.key)
+                case WriteOperation.CREATE:
+                    await self._create(write)
+                # The object was only assumed to be missing, and an apply could change a foreign object of that name.
+                case WriteOperation.APPLY if write.key in self._cache.assumed_missing:
+                    await self._create(write)
+                case WriteOperation.APPLY:
+                    await self._apply(write, live)
+                case WriteOperation.DELETE if live is not None:
+                    await self._delete(write, live)
+                case WriteOperation.UNLATCH if live is not None:
+                    await self._clear_korc_error(write, live)
+                case WriteOperation.PATCH if live is not None:
+                    await self._patch(write, live, if_unchanged=write.if_unchanged)
+                    self._log("child changed", write)
+                case WriteOperation.WAKE if live is not None:
+                    await self._patch(write, live, if_unchanged=False)
+                    self._log("controller retry triggered", write)
+                case WriteOperation.DETACH if live is not None:
+                    await self._patch(write, live, if_unchanged=True)
+        if write.log:
+            self._log(write.log, write, logging.WARNING if write.operation is WriteOperation.DETACH else logging.INFO)
+
+    async def _claim(self, write: Write) -> None:
+        claimant = self._ref.workflow_id
+        labels = {**self._marks.labels, **write.body["metadata"].get("labels", {})}
+        holder = await claims.holder_of_legacy_claim(self._reader.management, write, claimant)
+        holder = holder or await claims.claim(self._writer, write.namespace, write.name, claimant, labels)
+        if holder is not None:
+            self._cache.claims[write.name] = holder
+        if holder == claimant:
+            self._log("identity claimed", write)
+
+    async def _create(self, write: Write) -> None:
+        """Creates the object. If the name is taken, that object is read and not changed, whoever owns it."""
+        writer = self._writer_for(write)
+        body = self._fill(write.body)
+        try:
+            if write.operation is WriteOperation.APPLY:
+                # Create the object with an apply, because later applies could not remove fields that a POST has set.
+                created = await writer.apply(write.kind, _at_version(body, _NO_VERSION), force=False)
+            else:
+                created = await writer.create(write.kind, body)
+        except Conflict:
+            self._name_was_taken = True
+            await self._reader.get(write.key)
+            return
+        self._reader.record_write(write.key, created)
+        self._log("child created", write)
+
+    async def _apply(self, write: Write, live: Child | None) -> None:
+        body = self._fill(write.body)
+        if live is not None and write.if_unchanged:
+            body = _at_version(body, live.metadata.resource_version)
+        uid = live.metadata.uid if live else None
+        applied = await apply_onto(self._writer_for(write), write.kind, body, uid)
+        self._reader.record_write(write.key, applied)
+        if live is None:
+            self._log("child created", write)
+        elif applied["metadata"]["resourceVersion"] != live.metadata.resource_version:
+            self._log("child changed", write)
+
+    async def _delete(self, write: Write, live: Child) -> None:
+        """Deletes the order's child, unless it has changed since it was read.
+
+        A change may mean that its controller has begun to create the resource, so the step has to decide again.
+        """
+        meta = live.metadata
+        if live.deleting or not self._marks.owns(meta):
+            return
+        left = await self._writer_for(write).delete(*write.key, meta.uid, meta.resource_version)
+        if left is None:
+            self._cache.record_deleted(write.key, meta.uid)
+        else:
+            self._reader.record_write(write.key, left)
+        if left is None or left["metadata"].get("deletionTimestamp"):
+            self._log("child deleted", write)
+
+    async def _clear_korc_error(self, write: Write, live: Child) -> None:
+        """Clears K-ORC's error in the status, then records that in an annotation. A conflict is tried again later."""
+        writer = self._writer_for(write)
+        meta = write.body["metadata"]
+        status = {"metadata": {"resourceVersion": meta["resourceVersion"]}, "status": write.body["status"]}
+        try:
+            patched = await writer.patch(*write.key, status, sub="status")
+        except ClusterError as error:
+            if not error.transient and error.status != 404:
+                raise ApplicationError(str(error), type=TRANSPORT_RETRY_FAILED, non_retryable=True) from None
+            _log.info(
+                "could not clear K-ORC's transport error, retrying later: %s", error, extra=self._log_fields(write)
+            )
+            await self._reader.get(write.key)
+            return
+        self._log("K-ORC transport error cleared", write)
+        stamp = {"metadata": {"uid": live.metadata.uid, "annotations": meta["annotations"]}}
+        try:
+            patched = await writer.patch(*write.key, stamp)
+        except ClusterError as error:
+            _log.info(
+                "could not annotate the K-ORC object after clearing its error: %s", error, extra=self._log_fields(write)
+            )
+        self._reader.record_write(write.key, patched)
+
+    async def _patch(self, write: Write, live: Child, *, if_unchanged: bool) -> None:
+        """Patches the object with this uid, if it still exists. Without `if_unchanged`, concurrent changes are kept."""
+        meta = {**write.body.get("metadata", {}), "uid": live.metadata.uid}
+        if if_unchanged:
+            meta["resourceVersion"] = live.metadata.resource_version
+        try:
+            patched = await self._writer_for(write).patch(*write.key, {**write.body, "metadata": meta})
+        except ClusterError as error:
+            if not error.absent:
+                raise
+            self._cache.record_deleted(write.key, live.metadata.uid)
+        else:
+            self._reader.record_write(write.key, patched)
+
+    def _writer_for(self, write: Write) -> Writer:
+        return self._writer.on(self._reader.cluster_of(write.key))
+
+    def _log(self, message: str, write: Write, level: int = logging.INFO) -> None:
+        _log.log(level, message, extra=self._log_fields(write))
+
+    def _log_fields(self, write: Write) -> dict[str, str]:
+        return {"order": self._ref.workflow_id, "child": f"{write.kind} {write.namespace}/{write.name}"}
+
+
+def _at_version(body: Object, version: str) -> Object:
+    return {**body, "metadata": {**body["metadata"], "resourceVersion": version}}
+
+
+async def apply_onto(writer: Writer, kind: Kind, body: Object, uid: str | None) -> Object:
+    """Applies the manifest to the object with this uid, and raises `Conflict` if that object was replaced.
+
+    `uid` is None if no object was found. The apply is then not forced, so it overwrites no other manager's fields.
+    """
+    if uid is not None:
+        body = {**body, "metadata": {**body["metadata"], "uid": uid}}
+    return await writer.apply(kind, body, force=uid is not None)
+
+
+# -- projection --------------------------------------------------------------------------------------------------------
+# A step's view of an order's children, and the loop of deciding and writing.
+#
+# A step loads children into a `Projection` and calls `drive` with its kind's pure decision function. `drive` performs
+# the requested writes, waits briefly for the controllers' events, and decides again. Once no write is due, it wakes the
+# controllers that are failing on a child.
+
+LINGER_SECONDS = 6.0
+"""How long a step waits for the next event after a write or an event.
+
+A controller reacts in about a second, and an event received here saves a signal and a reconciliation.
+"""
+_LAST_WAKE_UP_SECONDS = 2.0
+"""This close to the step's deadline, a wake-up is left to the next reconciliation."""
+_MOST_ROUNDS = 20
+"""Maximum rounds of writes in one step. A new catalog entry needs about fourteen."""
+_MOST_ALIKE = 3
+"""Maximum consecutive rounds with identical writes. More mean that the writes are being reverted."""
+
+
+class DecisionWithWrites(Protocol):
+    """Any decision that `Projection.drive` can act on: it has writes, and may ask the step to wait for an event."""
+
+    @property
+    def writes(self) -> tuple[Write, ...]: ...
+
+    @property
+    def linger(self) -> bool: ...
+
+
+D = TypeVar("D", bound=DecisionWithWrites)
+
+
+class Projection:
+    """Caches an order's children for one step, and writes them. Leaving the `async with` block closes its watches.
+
+    marks  identify the order's children
+    guard  the write guard; without it the projection is read-only
+    """
+
+    def __init__(
+        self,
+        reader: Reader,
+        inputs: StepInput,
+        marks: OwnershipMarks,
+        guard: WriteGuard | None,
+        fill: Fill,
+        waker: ControllerWaker,
+    ) -> None:
+        self._reader = reader
+        self._cache = reader.cache
+        self._subscriptions = Subscriptions(reader, marks, inputs.order.plane_namespace)
+        self._ref = inputs.ref
+        self._marks = marks
+        self._guard = guard
+        self._fill = fill
+        self._waker = waker
+        self._is_new_order = not inputs.order.status.get("conditions")
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self._subscriptions.close()
+
+    @property
+    def observed(self) -> Observed:
+        return self._cache.observed
+
+    async def get(self, *bodies: Body) -> None:
+        """Reads these objects by name, regardless of their owner."""
+        await asyncio.gather(*(self._reader.get(ObjectKey.of(body)) for body in bodies))
+
+    async def get_beside_planes(self, body: Body) -> None:
+        """Reads this object, and the objects of the same name in the namespaces of the other ControlPlanes."""
+        await self._reader.get_beside_planes(ObjectKey.of(body))
+
+    async def get_missing(self, *bodies: Body) -> None:
+        """Reads by name those of these objects that have not been found yet.
+
+        A list returns only objects with the order's labels, so it misses a foreign object that has a child's name.
+        """
+        await self.get(*(body for body in bodies if ObjectKey.of(body) not in self._cache.children))
+
+    async def get_before_creating(self, *bodies: Body) -> None:
+        """Like `get_missing`, as a step's last read before `drive`.
+
+        A new order is about to create these children, so the write guard's reads share the round trip.
+        """
+        if self._is_new_order and self._guard is not None:
+            await run_concurrently(self._guard.check_order(), self.get_missing(*bodies))
+        else:
+            await self.get_missing(*bodies)
+
+    async def expect_missing(self, *bodies: Body) -> None:
+        """Like `get_missing`, for children that the step is about to create.
+
+        For a new order the reads would return 404, so they are deferred. A creation fails safely on an existing object,
+        and `drive` reads at its end whatever it has not created.
+        """
+        if self._is_new_order and self._guard is not None:
+            self._cache.assumed_missing |= {ObjectKey.of(body) for body in bodies if not self.observed.has_read(body)}
+        else:
+            await self.get_missing(*bodies)
+
+    async def list(
+        self, namespace: str, kinds: Iterable[Kind], *, any_owner: bool = False, contents: bool = False
+    ) -> None:
+        """Reads the objects of these kinds that carry the order's labels.
+
+        any_owner  also read objects without these labels
+        contents   read the data of Secrets, not only their metadata
+        """
+        # Callers pass sets. Sorting gives the requests the same order in every process.
+        keys = (ObjectKey(kind, namespace, "") for kind in sorted(kinds, key=lambda kind: (kind.group, kind.kind)))
+        await asyncio.gather(*(self._reader.list(key, any_owner=any_owner, contents=contents) for key in keys))
+
+    async def read_held_claims(self, namespace: str, names: Collection[str]) -> frozenset[str]:
+        """Reads the claims with these names, and returns the names of those that the order holds."""
+        holders = await asyncio.gather(*(claims.holder_of(self._reader.management, namespace, name) for name in names))
+        return frozenset(name for name, holder in zip(names, holders, strict=True) if holder == self._ref.workflow_id)
+
+    async def read_claim(self, namespace: str, name: str) -> None:
+        """Reads the holder of a claim, so that a decision can reject the order without a write."""
+        await self._reader.get_claim(ObjectKey(LEASE, namespace, name))
+
+    def record(self, kind: Kind, raw: Object | None) -> None:
+        """Adds an object that the caller has read."""
+        if raw is not None:
+            self._cache.record(kind, raw)
+
+    def mark_stranded(self, child: Child) -> None:
+        """Records that the child's controller can no longer reach its external resource."""
+        self._cache.stranded.add(ObjectKey.of(reference_to(child)))
+
+    async def follow(self, kind: Kind, namespace: str, name: str = "") -> None:
+        """Reads the order's objects of a kind, or the one with this name. A step that writes also watches them."""
+        key = ObjectKey(kind, namespace, name)
+        # A named Secret is read without a watch, because watches on Secrets return only metadata.
+        watched = self._guard is not None and not (name and kind == SECRET)
+        if name and not watched:
+            await self._reader.get(key)
+            return
+        await self._reader.list(key)
+        if watched:
+            self._subscriptions.follow(key)
+
+    def follow_secret(self, namespace: str, name: str) -> None:
+        """Reads a Secret again whenever it changes, even without the order's labels.
+
+        Only a step that writes does so.
+        """
+        self._subscriptions.follow_secret(ObjectKey(SECRET, namespace, name))
+
+    async def next_change(self, deadline: float) -> bool:
+        """Waits while another activity changes the children. False if none changes by this `time.monotonic()`."""
+        self._cache.changed.clear()
+        return await self._subscriptions.change(deadline, from_other_order=True)
+
+    async def drive(self, decide: Callable[[Observed], D]) -> D:
+        """Decides and writes until no write is due, waiting briefly for the effect of each round."""
+        if self._guard is None:
+            return await self._preview(decide)
+        decision = await self._write_until_settled(decide, self._guard)
+        unread = sorted(self._cache.assumed_missing, key=lambda key: (key.kind.group, key.kind.kind, key.name))
+        await run_concurrently(*map(self._reader.get, unread))
+        if any(key in self._cache.children for key in unread):
+            return await self._write_until_settled(decide, self._guard)
+        return decision
+
+    async def _write_until_settled(self, decide: Callable[[Observed], D], guard: WriteGuard) -> D:
+        guarded = Writer(self._reader.management, guard.check)
+        writer = DecisionWriter(self._reader, self._ref, self._marks, guarded, self._fill)
+        rounds: list[tuple[Write, ...]] = []
+        # Start with an expired deadline, so that a step that has written nothing does not wait for events.
+        until = 0.0
+        waited = False
+        while True:
+            self._cache.changed.clear()
+            observed = self.observed
+            decision = decide(observed)
+            if len(rounds) >= _MOST_ROUNDS:
+                _log.warning(
+                    "the reconciliation step reached its limit of Kubernetes writes and will continue later",
+                    extra={"order": self._ref.workflow_id},
+                )
+                return decision
+            # The same writes in several rounds in a row mean that something undoes them.
+            if rounds[-_MOST_ALIKE:] == [decision.writes] * _MOST_ALIKE:
+                self._raise_changed_back(decision.writes)
+            # Failing controllers are woken only when the decision has no writes left.
+            if writes := decision.writes or self._wake_ups(observed, guard):
+                rounds.append(writes)
+                await writer.perform(writes)
+            elif not decision.linger:
+                if waited:
+                    # The controller has finished in time, so it no longer counts as slow.
+                    slots.record_controller_success(self._subscriptions.backend)
+                return decision
+            elif await self._subscriptions.change(until):
+                waited = True
+            else:
+                return decision
+            until = time.monotonic() + min(LINGER_SECONDS, guard.seconds_left)
+
+    def _wake_ups(self, observed: Observed, guard: WriteGuard) -> tuple[Write, ...]:
+        wake_ups = self._waker.examine(observed)
+        return wake_ups if guard.seconds_left > _LAST_WAKE_UP_SECONDS else ()
+
+    async def _preview(self, decide: Callable[[Observed], D]) -> D:
+        """Decides without writing. Claims are read instead of taken, so that a collision is still reported."""
+        if self._waker.examine(self.observed):
+            self._waker.retries.due = True
+        decision = decide(self.observed)
+        if readings := [write for write in decision.writes if write.operation is WriteOperation.READ_CLAIM]:
+            await run_concurrently(*(self._reader.get_claim(reading.key) for reading in readings))
+            decision = decide(self.observed)
+        cluster = self._reader.management
+        wanted = [write for write in decision.writes if write.operation is WriteOperation.CLAIM]
+        for write in wanted:
+            holder = await claims.holder_of_legacy_claim(cluster, write, self._ref.workflow_id)
+            holder = holder or await claims.holder_of(cluster, write.namespace, write.name)
+            if holder is not None:
+                self._cache.claims[write.name] = holder
+        return decide(self.observed) if wanted else decision
+
+    def _raise_changed_back(self, writes: Iterable[Write]) -> None:
+        """Raises `ChangedBack` if the repeated writes include an apply."""
+        for write in writes:
+            live = self._cache.children.get(write.key)
+            if write.operation is WriteOperation.APPLY and live is not None:
+                raise ChangedBack(
+                    f"{mention(write.body)} keeps being modified:"
+                    f" {first_differing_field(live, write.body) or 'a field'} was"
+                    f" changed back {_MOST_ALIKE} times by an admission policy or another controller."
+                )

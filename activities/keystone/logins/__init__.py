@@ -1,0 +1,1 @@
+"""Decides on passwords and application credentials."""

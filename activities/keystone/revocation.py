@@ -1,0 +1,589 @@
+"""Makes sure that a deleted child's resource is gone from Keystone."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from activities.api.child import Child
+from activities.api.children import ChildState, Phase
+from activities.api.controlplane import ControlPlane
+from activities.api.decision import (
+    Body,
+    ObjectKey,
+    Observed,
+    Write,
+    WriteOperation,
+    annotate,
+    patch,
+    reference,
+    reference_to,
+    write,
+)
+from activities.api.kinds import (
+    KORC_APPLICATION_CREDENTIAL,
+    KORC_DOMAIN,
+    KORC_KEYSTONE_GROUP,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_ROLE_ASSIGNMENT,
+    KORC_USER,
+    SECRET,
+    Kind,
+)
+from activities.api.ownership import OwnershipMarks
+from activities.api.removal import SWEPT_WITH
+from activities.api.times import parse_rfc3339, rfc3339
+from activities.keystone import adoption, korc
+from activities.keystone.child import decide_spec, switch_credentials_ref
+from activities.keystone.lookup import (
+    BY_FILTER,
+    PROBE,
+    PROOF_AFTER,
+    Lookup,
+    LookupPending,
+    ResourceFound,
+    confirm_resource_exists,
+    is_fresh,
+    is_given_up,
+    is_importable,
+    look_up,
+    pending_lookup,
+    proof_for,
+    temporary_child,
+    with_import_spec,
+)
+
+# -- the user's credential ---------------------------------------------------------------------------------------------
+# Chooses the login that deletes an application credential, and keeps the user's login until that is done.
+#
+# K-ORC deletes a credential with the user's own login. The plane's admin takes its place if that login is refused, is
+# withdrawn, or has never made the credential. That is not the default, because K-ORC then searches all users. Keystone
+# refuses an admin who logs in with a restricted application credential. The user's login is then tried again, once each
+# time that `activities.keystone.logins.login` offers it.
+
+LOGIN = korc.USERS_LOGIN
+"""The Secret with the user's password login. Keystone lets only the user create the user's credentials."""
+RELEASE_REQUESTED = "c5c3.io/release-requested-at"
+"""Annotation of that Secret: the minute in which K-ORC was last woken to release it."""
+_RETURNED = "c5c3.io/returned-to-login"
+"""Annotation of a credential: the version of the user's login that was tried after the admin's refusal."""
+
+
+def choose_deletion_credential(
+    credential: Child, marks: OwnershipMarks, plane: ControlPlane, observed: Observed
+) -> tuple[Write, ...]:
+    """Gives a credential that is being deleted the login that can finish the deletion."""
+    users_login = {"secretName": marks.prefix + LOGIN, "cloudName": plane.cloud_name}
+    if korc.authenticates_as_user(credential):
+        login = users_login if _user_can_delete(credential) else plane.managed_cred_ref
+        return switch_credentials_ref(credential, login)
+
+    version = _version_of_users_login(credential, marks, observed)
+    is_untried = version is not None and credential.metadata.annotations.get(_RETURNED) != version
+    if was_admin_denied(credential) and is_untried:
+        # Try each version of the user's password only once, because failed authentication attempts can lock the user
+        # out.
+        change = {"metadata": {"annotations": {_RETURNED: version}}, "spec": {"cloudCredentialsRef": users_login}}
+        return (patch(reference_to(credential), change),)
+    return switch_credentials_ref(credential, plane.managed_cred_ref)
+
+
+def _user_can_delete(credential: Child) -> bool:
+    if korc.has_current_status(credential) and login_is_unusable(credential):
+        return False
+    # If the credential has no ID, authenticating as the user has never worked. Try it only after Keystone has denied
+    # the admin's request.
+    return bool(credential.status.id) or _RETURNED in credential.metadata.annotations
+
+
+def _version_of_users_login(credential: Child, marks: OwnershipMarks, observed: Observed) -> str | None:
+    """Returns the resourceVersion of the Secret with the user's login, or None if that Secret has no login now."""
+    secret = observed.children.get(ObjectKey(SECRET, credential.metadata.namespace, marks.prefix + LOGIN))
+    if secret is None or secret.deleting or korc.CLOUDS_YAML not in secret.data:
+        return None
+    return secret.metadata.resource_version
+
+
+def was_admin_denied(child: Child) -> bool:
+    """True if Keystone has refused the admin's deletion of this credential."""
+    if child.kind != KORC_APPLICATION_CREDENTIAL or korc.authenticates_as_user(child):
+        return False
+    return korc.has_current_status(child) and korc.http_status(korc.latest_message(child)) == 403
+
+
+def login_is_unusable(child: Child) -> bool:
+    """True if Keystone has refused the child's login, or K-ORC cannot use the Secret with the user's login.
+
+    A 401 for a token does not count. Keystone revokes all tokens from the second in which a password was changed, even
+    those for the new password, and K-ORC's next attempt succeeds.
+    """
+    message = korc.latest_message(child)
+    return korc.is_authentication_rejected(child) or korc.http_status(message) == 403 or f"-{LOGIN}" in message
+
+
+def is_needed_to_authenticate(child: Child) -> bool:
+    """True if the user's login depends on this child, which therefore stays until the credentials are gone."""
+    name = child.metadata.name
+    if name.endswith(LOGIN):
+        return True
+    kinds = (KORC_ROLE_ASSIGNMENT, KORC_ROLE, KORC_USER, KORC_PROJECT, KORC_DOMAIN)
+    return child.kind in kinds and not name.endswith(PROBE)
+
+
+def request_secret_release(child: Child, now: datetime) -> tuple[Write, ...]:
+    """Wakes K-ORC once a minute by an annotation, while its finalizer holds the deleted Secret of a user's login.
+
+    K-ORC checks whether the Secret is still in use when an object that uses it is deleted. It does not when that object
+    is switched to the admin's login, and would then hold the Secret forever.
+    """
+    meta = child.metadata
+    if not meta.name.endswith(LOGIN) or meta.deletion_timestamp is None:
+        return ()
+    if now - meta.deletion_timestamp <= korc.RESPONSE_TIME:
+        return ()
+    minute = f"{now:%Y-%m-%dT%H:%MZ}"
+    if meta.annotations.get(RELEASE_REQUESTED) == minute:
+        return ()
+    return (annotate(reference_to(child), RELEASE_REQUESTED, minute),)
+
+
+# -- revocation --------------------------------------------------------------------------------------------------------
+# Makes sure that a deleted child's resource is gone from Keystone.
+#
+# K-ORC takes a failed list, a failed read of an application credential and a gateway's 404 for a missing resource. It
+# then releases the object, and the access stays. So the deletion of a role assignment or a credential has three stages:
+#
+# 1. A probe records the child's resource. The child is deleted once a proof has resolved with the login that deletes.
+# 2. Once the child is gone, the resource is looked up (`lookup`).
+# 3. If it is found, a child that can only adopt it is created and deleted, and the lookup is repeated.
+#
+# This module has the first stage and the record. `confirmation` has the other two stages, and `users_login` chooses the
+# login that deletes a credential.
+
+REVOKES = "c5c3.io/revokes"
+"""Annotation of a probe: the filter that finds the resource of the child that is being revoked, as JSON."""
+ON_PROJECT = "c5c3.io/revokes-on-project"
+"""Annotation of that probe: the id of the project, if the role is on the project of another order.
+
+On a RoleAssignment, it overrides the project that K-ORC reports.
+"""
+OF_GROUP = "c5c3.io/revokes-of-group"
+"""Annotation of that probe: the id of the group, if the role is a group's."""
+
+SUBSTITUTES = {"roleRef": (KORC_ROLE, "-role-probe"), "groupRef": (KORC_KEYSTONE_GROUP, "-group-probe")}
+"""Kind and suffix of the import that stands in for a deleted import of the order, by the field that refers to it."""
+PROJECT_SUBSTITUTE = "-project-probe"
+"""Suffix of the import that stands in for the object of another order's project."""
+ADOPTER = "-adopter-probe"
+"""Suffix of the child that adopts a resource which K-ORC has left in Keystone, in order to delete it."""
+
+_SINCE = "c5c3.io/revoking-since"
+"""Annotation of a credential: when its revocation began."""
+
+
+class RevocationProbe(NamedTuple):
+    """Describes the probe that records the revocation of a role assignment, or of an application credential.
+
+    probe_kind  the kind of the probe that records the revocation
+    id_field    the field of the child's `status.resource` with the id that this probe imports
+    message     what the order reports until Keystone has answered
+    """
+
+    probe_kind: Kind
+    id_field: str
+    message: str
+
+
+PROBED = {
+    KORC_ROLE_ASSIGNMENT: RevocationProbe(
+        KORC_ROLE, "roleID", "revoking requires Keystone, so the role stays granted until Keystone responds"
+    ),
+    KORC_APPLICATION_CREDENTIAL: RevocationProbe(
+        KORC_PROJECT, "projectID", "revoking requires Keystone, so the credential stays valid until Keystone responds"
+    ),
+}
+"""The kinds of children whose deletion is a revocation."""
+
+_FILTERED_BY = ("roleRef", "userRef", "groupRef", "projectRef", "domainRef", "description")
+
+
+def revocation_marker(kind: Kind) -> tuple[Kind, str]:
+    """Returns the kind and annotation of the probe that exists until the revocation of such a child is confirmed."""
+    return PROBED[kind].probe_kind, REVOKES
+
+
+def decide_revocation(
+    child: Child, proof_state: ChildState, marks: OwnershipMarks, plane: ControlPlane, observed: Observed
+) -> ChildState:
+    """Prepares the deletion of a role assignment or credential (stage 1 above). Returns READY once it may be deleted.
+
+    By then a probe records how to find the resource, and Keystone has answered the login that will delete it.
+
+    proof_state  the state of the proof that Keystone answers the plane's admin
+    """
+    probe = _tracking_probe_manifest(child, marks, observed)
+    id_ = probe["spec"]["import"]["id"]
+    if child.kind == KORC_APPLICATION_CREDENTIAL and id_ != korc.NO_ID and korc.authenticates_as_user(child):
+        return _verify_user_credential(child, probe, proof_state, marks, plane, observed)
+
+    recorded = decide_spec(with_import_spec(probe, plane.managed_cred_ref, {"id": id_}), marks, observed)
+    message = PROBED[child.kind].message
+    if not recorded.ready or recorded.child is None:
+        return ChildState(phase=recorded.phase, message=f"{message}: {recorded.message}", writes=recorded.writes)
+    # A recently resolved probe already shows that Keystone accepts the admin credential, so no separate check is
+    # needed.
+    if is_fresh(recorded.child, observed.now):
+        return recorded
+    if not (recorded.child.status.id or recorded.child.status.conditions):
+        # K-ORC has not reconciled the probe yet, so keep waiting.
+        return pending_lookup(message, recorded.child).state()
+    return proof_state
+
+
+def _verify_user_credential(
+    credential: Child,
+    probe: Body,
+    proof_state: ChildState,
+    marks: OwnershipMarks,
+    plane: ControlPlane,
+    observed: Observed,
+) -> ChildState:
+    """Returns READY once Keystone has answered the user's own login, with which K-ORC will delete the credential.
+
+    If that login does not work, the credential is switched to the login of the plane's admin.
+    """
+    # A user can read only its own project, so the probe that imports this project also tests whether Keystone responds.
+    login = {**credential.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
+    as_user = with_import_spec(probe, login, probe["spec"]["import"])
+    state = confirm_resource_exists(as_user, PROBED[credential.kind].message, marks, observed)
+    live_probe = state.child
+
+    if live_probe is not None and not state.ready and login_is_unusable(live_probe):
+        return replace(state, writes=switch_credentials_ref(credential, plane.managed_cred_ref))
+    if live_probe is not None and korc.read_probe(live_probe) is korc.ImportResult.ABSENT:
+        # The 404 means either a deleted project or a broken gateway. If the admin can reach Keystone, the project is
+        # gone, so delete the credential as the admin.
+        if proof_state.ready:
+            return replace(state, writes=switch_credentials_ref(credential, plane.managed_cred_ref))
+        state = replace(state, writes=(*state.writes, *proof_state.writes))
+    return _with_start_recorded(state, credential, observed.get(probe))
+
+
+def _with_start_recorded(state: ChildState, credential: Child, probe: Child | None) -> ChildState:
+    """Copies the first probe's creation time to the credential before that probe is replaced.
+
+    That time is the start of the revocation, which the order reports if it takes long.
+    """
+    started_at = probe.metadata.creation_timestamp if probe else None
+    is_replaced = any(next_write.operation is WriteOperation.DELETE for next_write in state.writes)
+    if not is_replaced or started_at is None or _SINCE in credential.metadata.annotations:
+        return state
+    recording = annotate(reference_to(credential), _SINCE, rfc3339(started_at))
+    return replace(state, writes=(recording, *state.writes))
+
+
+def recorded_start(credential: Child) -> datetime | None:
+    """Returns when the credential's revocation began, if `_with_start_recorded` has stored that time, or None.
+
+    Until then the first probe still exists, and its creation time is the start.
+    """
+    return parse_rfc3339(credential.metadata.annotations.get(_SINCE, ""))
+
+
+def set_revocation_project(assignment: Child, project_id: str) -> tuple[Write, ...]:
+    """Returns the write after which the assignment's revocation searches on this project, and revokes what it finds."""
+    if assignment.metadata.annotations.get(ON_PROJECT) == project_id:
+        return ()
+    return (annotate(reference_to(assignment), ON_PROJECT, project_id),)
+
+
+def projects_of_other_orders(marks: OwnershipMarks, observed: Observed) -> list[Body]:
+    """Returns the Projects of other orders on which this order has a role. A revocation checks that they are usable."""
+    projects: list[Body] = []
+    for assignment in observed.of_kind(KORC_ROLE_ASSIGNMENT):
+        name = korc.declared_resource(assignment).get("projectRef", marks.prefix)
+        if not name.startswith(marks.prefix):
+            projects.append(reference(KORC_PROJECT, assignment.metadata.namespace, name))
+    return projects
+
+
+def _tracking_probe_manifest(child: Child, marks: OwnershipMarks, observed: Observed) -> dict[str, Any]:
+    """Returns the manifest of the probe that records how to find the child's resource. The caller adds a login."""
+    revocable = PROBED[child.kind]
+    probe = temporary_child(revocable.probe_kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
+
+    declared = korc.declared_resource(child)
+    filter_ = {field: declared[field] for field in _FILTERED_BY if field in declared}
+    if child.kind == KORC_APPLICATION_CREDENTIAL:
+        filter_["name"] = adoption.name_of(child)
+    probe["metadata"]["annotations"] = {REVOKES: json.dumps(filter_, sort_keys=True)}
+    is_on_other_project = not filter_.get("projectRef", marks.prefix).startswith(marks.prefix)
+    live = observed.get(probe)
+    recorded = live.metadata.annotations if live else {}
+    project_id = recorded.get(ON_PROJECT) or child.metadata.annotations.get(ON_PROJECT)
+    project_id = project_id or child.status.resource.get("projectID")
+    if child.kind == KORC_ROLE_ASSIGNMENT and is_on_other_project and project_id:
+        probe["metadata"]["annotations"][ON_PROJECT] = project_id
+    if group_id := recorded.get(OF_GROUP) or child.status.resource.get("groupID"):
+        probe["metadata"]["annotations"][OF_GROUP] = group_id
+
+    # Reuse the ID in an existing probe, because K-ORC clears the child's status after a failed reconciliation. If no ID
+    # is known, the probe finds nothing and only tracks the revocation.
+    id_ = imported_id(live) or child.status.resource.get(revocable.id_field) or korc.NO_ID
+    return with_import_spec(probe, {}, {"id": id_})
+
+
+def probes_of(child: Child) -> set[str]:
+    """Returns the names of the children that revoking this child needs: its probe, and its role and group imports."""
+    return {child.metadata.name + PROBE} | _import_names(korc.declared_resource(child))
+
+
+def _import_names(references: Body) -> set[str]:
+    """Returns the names of the order's own imports that an assignment refers to."""
+    return {references[field] for field in ("roleRef", "groupRef") if field in references}
+
+
+def domain_of(group: Child) -> str:
+    """Returns the name of the Domain that K-ORC needs to resolve this import of a group."""
+    return str(korc.import_filter(group).get("domainRef", ""))
+
+
+@dataclass(frozen=True)
+class Revocation:
+    """The revocation of a role assignment or credential that has begun and is not confirmed yet.
+
+    All its facts come from the probe that was created before the deletion, because the child itself may be gone.
+    """
+
+    kind: Kind
+    probe: Child
+    marks: OwnershipMarks
+
+    @property
+    def name(self) -> str:
+        """Returns the name of the child that is being revoked."""
+        return self.probe.metadata.name.removesuffix(PROBE)
+
+    @property
+    def filter(self) -> dict[str, str]:
+        """Returns the filter with which an import finds the resource that is being revoked."""
+        return dict(json.loads(self.probe.metadata.annotations[REVOKES]))
+
+    @property
+    def needed_children(self) -> set[str]:
+        """Returns the names of the children that stay until the revocation is over."""
+        helpers = {self.name + suffix for suffix in (PROBE, BY_FILTER, PROOF_AFTER, ADOPTER, PROJECT_SUBSTITUTE)}
+        helpers |= {self.name + suffix for _, suffix in SUBSTITUTES.values()}
+        return helpers | _import_names(self.filter)
+
+    @property
+    def referenced_children(self) -> list[Body]:
+        """Returns the role, user, group and project that the filter refers to. They may be other orders' children."""
+        return referenced_objects(self.filter, self.probe.metadata.namespace)
+
+    def child(self, suffix: str = "") -> dict[str, Any]:
+        """Returns a manifest without a spec for the revoked child, or for its helper with this suffix."""
+        kind = PROBED[self.kind].probe_kind if suffix == PROBE else self.kind
+        return temporary_child(kind, self.name + suffix, self.probe.metadata.namespace, self.marks)
+
+
+def referenced_objects(names: Body, namespace: str) -> list[Body]:
+    """Returns the role, the user or group, and the project that the fields of a role assignment name, in this order."""
+    kinds = {"roleRef": KORC_ROLE, "userRef": KORC_USER, "groupRef": KORC_KEYSTONE_GROUP, "projectRef": KORC_PROJECT}
+    return [reference(kind, namespace, names[field]) for field, kind in kinds.items() if field in names]
+
+
+def revocations(marks: OwnershipMarks, observed: Observed) -> list[Revocation]:
+    """Returns the order's revocations that have begun and are not finished."""
+    begun = []
+    for kind, revocable in PROBED.items():
+        for probe in observed.of_kind(revocable.probe_kind):
+            if probe.deleting or REVOKES not in probe.metadata.annotations:
+                continue
+            if marks.may_sweep(probe.kind, probe.metadata):
+                begun.append(Revocation(kind, probe, marks))
+    return begun
+
+
+def imported_id(probe: Child | None) -> str:
+    if probe is None:
+        return ""
+    return str((probe.spec.get("import") or {}).get("id") or "")
+
+
+# -- confirmation ------------------------------------------------------------------------------------------------------
+# Confirms that a deleted role assignment or credential is gone from Keystone: stages 2 and 3 of `revocation`.
+#
+# A project may outlive its K-ORC object, because it is retained or was only imported. So if the probe for a role cannot
+# use that object, the revocation imports the project by its id. It does the same for the role or the group if the
+# order's import of it has been deleted, which K-ORC does not delay for a probe. K-ORC cannot import an LDAP group by
+# its id, so the missing import of such a group counts as the end of the access.
+
+
+def confirm_revocation(revocation: Revocation, plane: ControlPlane, observed: Observed) -> ChildState:
+    """Confirms a revocation after the child's deletion. READY means that the resource is gone.
+
+    If the resource is still found, a temporary child adopts it and is deleted, which deletes the resource.
+    """
+    login = plane.managed_cred_ref
+    message = PROBED[revocation.kind].message
+    lookup_spec = _lookup_of(revocation, plane, observed)
+    probe = lookup_spec.probes[-1]
+    adopter = revocation.child(ADOPTER)
+    live_adopter = observed.get(adopter)
+    if (
+        live_adopter is not None
+        and not live_adopter.deleting
+        and (switch := switch_credentials_ref(live_adopter, login))
+    ):
+        # The ControlPlane's credential has changed, so update the adopting object first.
+        return pending_lookup(message, live_adopter, *switch).state()
+
+    match look_up(lookup_spec, observed):
+        case ResourceFound(live) if not korc.is_available(live):
+            # The probe has no usable result, because several resources match or K-ORC has reported only the ID so far.
+            repeat = (write(WriteOperation.DELETE, probe),) if is_given_up(live, observed.now) else ()
+            return pending_lookup(message, live, *repeat).state()
+        case ResourceFound() if live_adopter is None:
+            # The child is gone, but its resource is still in Keystone. Adopt the resource with a temporary object,
+            # whose deletion will remove it.
+            adopting = _adopter_manifest(adopter, probe["spec"]["import"]["filter"], login)
+            return LookupPending(message, (write(WriteOperation.CREATE, adopting),)).state()
+        case ResourceFound():
+            # Delete the probe, so that the lookup is repeated after the adopting object is gone.
+            return LookupPending(message, (write(WriteOperation.DELETE, probe),)).state()
+        case _ if live_adopter is not None:
+            # Delete the adopting object only after K-ORC has reconciled it. Otherwise, the resource would stay in
+            # Keystone.
+            is_due = live_adopter.status.conditions and not live_adopter.deleting
+            deletion = (write(WriteOperation.DELETE, adopter),) if is_due else ()
+            return pending_lookup(message, live_adopter, *deletion).state()
+        case LookupPending() as unfinished:
+            return unfinished.state()
+        case _:
+            return ChildState(phase=Phase.READY)
+
+
+def _lookup_of(revocation: Revocation, plane: ControlPlane, observed: Observed) -> Lookup:
+    """Returns the lookup for the revoked resource, which its last probe imports."""
+    login = plane.managed_cred_ref
+    filter_ = revocation.filter
+    probes = []
+    if project := _project_import(revocation, login, observed):
+        # Repeat the project's import together with the main probe, because a gateway's 404 looks like a deleted
+        # project.
+        probes.append(project)
+        filter_["projectRef"] = project["metadata"]["name"]
+    for field, substitute in substitute_imports(revocation, login, observed).items():
+        probes.append(substitute)
+        filter_[field] = substitute["metadata"]["name"]
+    probes.append(with_import_spec(revocation.child(BY_FILTER), login, {"filter": filter_}))
+    knows_project = project is not None or ON_PROJECT in revocation.probe.metadata.annotations
+
+    def is_empty(probe: Child) -> bool:
+        only_serves_search = probe.kind != revocation.kind
+        return only_serves_search or _found_nothing(probe, observed, knows_project=knows_project)
+
+    return Lookup(
+        probes=probes,
+        proof=proof_for(revocation.name + PROOF_AFTER, revocation.kind, revocation.marks, plane, login),
+        marks=revocation.marks,
+        message=PROBED[revocation.kind].message,
+        is_empty=is_empty,
+    )
+
+
+def _project_import(revocation: Revocation, login: Body, observed: Observed) -> dict[str, Any] | None:
+    """Returns the import of a role's project, if the probe cannot use the project's own object. Otherwise None."""
+    marks = revocation.marks
+    namespace = revocation.probe.metadata.namespace
+    name = revocation.filter.get("projectRef", marks.prefix)
+    if revocation.kind != KORC_ROLE_ASSIGNMENT or name.startswith(marks.prefix):
+        return None
+    body = temporary_child(KORC_PROJECT, revocation.name + PROJECT_SUBSTITUTE, namespace, marks)
+    body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
+    ordered = reference(KORC_PROJECT, namespace, name)
+    if not observed.has_read(ordered):
+        # The revocation has just started, so the Project has not been read yet. The next attempt reads it.
+        return None
+    project = observed.get(ordered)
+    id_ = revocation.probe.metadata.annotations.get(ON_PROJECT) or imported_id(project)
+    if project is not None and not project.deleting and not _will_not_resolve(project):
+        # Compare the IDs, because a recreated order with the same name may have a different Keystone project.
+        is_same = not id_ or project.status.id in ("", id_)
+        if is_same and observed.get(body) is None:
+            return None
+    id_ = id_ or (project.status.id if project else "")
+    return with_import_spec(body, login, {"id": id_}) if id_ else None
+
+
+def substitute_imports(revocation: Revocation, login: Body, observed: Observed) -> dict[str, dict[str, Any]]:
+    """Returns an import by id for the role or the group whose own import is gone, by the field of the filter."""
+    meta = revocation.probe.metadata
+    ids = {"roleRef": imported_id(revocation.probe), "groupRef": meta.annotations.get(OF_GROUP, "")}
+    imports = {}
+    for field, (kind, suffix) in SUBSTITUTES.items():
+        name = revocation.filter.get(field)
+        id_ = ids[field]
+        if name is None or id_ == korc.NO_ID or not is_importable(id_):
+            continue
+        own = reference(kind, meta.namespace, name)
+        is_gone = observed.has_read(own) and observed.get(own) is None
+        body = temporary_child(kind, revocation.name + suffix, meta.namespace, revocation.marks)
+        body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
+        # Keep using an existing import by ID, because a recreated import by name could find a different resource.
+        if is_gone or observed.get(body) is not None:
+            imports[field] = with_import_spec(body, login, {"id": id_})
+    return imports
+
+
+def _found_nothing(probe: Child, observed: Observed, *, knows_project: bool) -> bool:
+    """True if the probe shows that the access has ended.
+
+    Either it has found nothing, or it cannot run because the role, user, group or project that it names is gone.
+
+    knows_project  the project can be imported by its id, so a missing object for it proves nothing
+    """
+    if korc.import_found_nothing(probe):
+        return True
+    message = korc.latest_message(probe)
+    references = referenced_objects(korc.import_filter(probe), probe.metadata.namespace)
+    existing = [live for live in map(observed.get, references) if live is not None]
+    awaits_import_by_id = f"{PROBE} to be created" in message or (knows_project and "Project/" in message)
+    # K-ORC reads from a cache, so it may wait for an object that exists. It repeats the search once it sees the object.
+    is_outdated = any(f"{live.kind.kind}/{live.metadata.name} to be created" in message for live in existing)
+    if message.endswith(" to be created") and not awaits_import_by_id and not is_outdated:
+        # K-ORC is waiting for a role, user, group or project whose object no longer exists, so treat the access as
+        # revoked.
+        return True
+    return any(cannot_resolve(live, observed) for live in existing)
+
+
+def cannot_resolve(child: Child, observed: Observed) -> bool:
+    """True if K-ORC does not find the child's resource, or has given the child up."""
+    return _will_not_resolve(child) or _lacks_domain(child, observed)
+
+
+def _will_not_resolve(child: Child) -> bool:
+    has_failed = korc.is_idle(child) and not korc.is_available(child)
+    return has_failed or korc.import_found_nothing(child)
+
+
+def _lacks_domain(child: Child, observed: Observed) -> bool:
+    """True for the import of a group that cannot resolve, because its domain is missing."""
+    if child.kind != KORC_KEYSTONE_GROUP or child.status.id or imported_id(child):
+        return False
+    domain = observed.children.get(ObjectKey(KORC_DOMAIN, child.metadata.namespace, domain_of(child)))
+    return domain is None or _will_not_resolve(domain)
+
+
+def _adopter_manifest(body: Body, filter_: Body, login: Body) -> dict[str, Any]:
+    """Returns the manifest of a managed child that adopts the revoked resource."""
+    resource = dict(filter_)
+    if body["kind"] == KORC_APPLICATION_CREDENTIAL:
+        # Refer to a Secret that never exists, so that K-ORC can adopt the credential but cannot create a new one.
+        resource["secretRef"] = "c5c3-never-created"
+    return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "managed", "resource": resource}}

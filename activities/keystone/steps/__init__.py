@@ -1,0 +1,1 @@
+"""The reads and writes that the Keystone kinds share."""

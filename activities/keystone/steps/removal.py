@@ -1,0 +1,128 @@
+"""Reads what a removal of K-ORC's children needs besides the children themselves."""
+
+from __future__ import annotations
+
+import logging
+import re
+from functools import partial
+
+from activities.api.concurrency import run_concurrently
+from activities.api.decision import parse_child
+from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, KORC_USER, LEASE
+from activities.api.naming import CLAIMS, claim_name, keystone_name_key
+from activities.api.removal import RemovalDecision
+from activities.clients.errors import ClusterError
+from activities.clients.kube.other_planes import list_in_plane_namespaces
+from activities.delivery.secret import delivered_reference
+from activities.engine.context import StepContext
+from activities.engine.functions import implements
+from activities.engine.projection import Projection
+from activities.keystone import adoption, legacy, projects
+from activities.keystone.removal import AWAIT_CONSUMERS, KORC, decide_consumers
+from activities.keystone.revocation import projects_of_other_orders, revocations, substitute_imports
+
+_log = logging.getLogger(__name__)
+
+_CHILD_NAME = re.compile("[a-z0-9.-]+-[0-9a-f]{8}-(registration|user)-user")
+_OF_A_SERVICE = "c5c3.io/keystoneservice-name"
+
+
+@implements(AWAIT_CONSUMERS)
+async def await_consumers(ctx: StepContext) -> RemovalDecision:
+    """Deletes the delivered Secret, and delays the teardown for up to ten minutes while K-ORC objects log in with it.
+
+    It does nothing if the plane is gone, or no longer consents to the order. It also does nothing without permission
+    for the Secret, because a tenant can withdraw that permission, and must not be able to prevent the revocation.
+    """
+    ref = ctx.inputs.ref
+    order = ctx.inputs.order
+    plane = ctx.inputs.plane
+    if plane is None or order.deleted is None or ctx.kind.check_assignment(ref, order.plane_key, plane) is not None:
+        return RemovalDecision()
+    secret = delivered_reference(ref)
+    try:
+        async with await ctx.projection() as projection:
+            await projection.get(secret)
+            return await projection.drive(
+                partial(decide_consumers, ctx.kind.condition_types[-1], secret, ctx.marks, order.deleted)
+            )
+    except ClusterError as error:
+        if error.status != 403 and not error.denied:
+            raise
+        _log.info("the teardown does not wait for the users of the delivered Secret: %s", error, extra=ctx.log)
+        return RemovalDecision()
+
+
+@implements(KORC)
+async def read_for_removal(ctx: StepContext, projection: Projection) -> None:
+    await run_concurrently(read_shared_user(ctx, projection), read_importers(ctx, projection))
+    await read_assignment_references(ctx, projection)
+
+
+async def read_importers(ctx: StepContext, projection: Projection) -> None:
+    """Reads the imports of other orders, on any plane, that may use a project which this order has made.
+
+    A KeystoneService's project is kept only for a KeystoneProject. Among services, it goes with the one that made it.
+    """
+    namespace = ctx.inputs.order.plane_namespace
+    for project in projection.observed.of_kind(KORC_PROJECT):
+        if projects.is_import(project) or not ctx.marks.owns(project.metadata):
+            continue
+        # A Project restored from a backup has no Keystone ID yet, so `None` selects the imports of any project.
+        selectors: list[dict[str, str | None]] = [{projects.IMPORTS: project.status.id or None}]
+        if ctx.kind.resource == KEYSTONE_PROJECT:
+            selectors.append({_OF_A_SERVICE: None})
+        lists = (
+            list_in_plane_namespaces(ctx.management, KORC_PROJECT, namespace, labels=labels) for labels in selectors
+        )
+        for others in await run_concurrently(*lists):
+            for other in others:
+                # Skip objects that look like this order's own, or the removal would delete what an earlier order of the
+                # same name left in another ControlPlane's namespace.
+                if not ctx.marks.owns(parse_child(KORC_PROJECT, other).metadata):
+                    projection.record(KORC_PROJECT, other)
+
+
+async def read_assignment_references(ctx: StepContext, projection: Projection) -> None:
+    """Reads the role, user, group and project of each role assignment that is being revoked.
+
+    A probe for the assignment refers to these objects, and works only while they exist. So the substitute for a
+    missing role or group is read too. The project is read before the revocation begins, because one step can finish the
+    revocation, and K-ORC may have replaced the project on which the role was granted.
+    """
+    await projection.get_missing(*projects_of_other_orders(ctx.marks, projection.observed))
+    for revoking in revocations(ctx.marks, projection.observed):
+        await projection.get_missing(*revoking.referenced_children)
+        await projection.get_missing(*substitute_imports(revoking, {}, projection.observed).values())
+
+
+async def read_shared_user(ctx: StepContext, projection: Projection) -> None:
+    """Reads another order's User if it may stand for the same Keystone user as this order's User.
+
+    Call it after this order's User has been read. Earlier releases created a Keystone user under the name of its child.
+    If another order had asked for that very name, K-ORC adopted that order's user. So either User leads to the other by
+    a name, and no list of all Users is needed.
+    """
+    user = None if ctx.inputs.plane is None else ctx.children.find_owned(KORC_USER, "user", projection.observed)
+    if user is None or not user.status.id:
+        return
+    namespace = ctx.plane.namespace
+    name = keystone_name_key(adoption.name_of(user)).strip()
+    # If this order's user name looks like the name of a K-ORC User object, read that object, because it may have
+    # adopted this order's Keystone user.
+    if name != user.metadata.name and _CHILD_NAME.fullmatch(name):
+        await projection.get({"kind": KORC_USER, "metadata": {"name": name, "namespace": namespace}})
+    # Conversely, this order's User may have adopted the Keystone user of another order, if that order chose the User
+    # object's name as its user name.
+    may_have_adopted = legacy.is_nameless(user) or adoption.KEYSTONE_ID in user.metadata.annotations
+    if may_have_adopted and (labels := await _claimant_labels(ctx, user.metadata.name)):
+        for other in (await ctx.management.list(KORC_USER, namespace, labels=labels))["items"]:
+            projection.record(KORC_USER, other)
+
+
+async def _claimant_labels(ctx: StepContext, name: str) -> dict[str, str]:
+    """The labels of the order that has claimed this user name, if there is one."""
+    domain = (ctx.inputs.order.spec.get("account") or {}).get("domainName") or ctx.plane.admin_domain
+    lease = await ctx.management.get(LEASE, ctx.plane.namespace, claim_name(ctx.plane.key, "User", domain, name))
+    labels = (lease["metadata"].get("labels") or {}) if lease else {}
+    return {key: value for key, value in labels.items() if key != CLAIMS}

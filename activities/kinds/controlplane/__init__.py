@@ -1,0 +1,1 @@
+"""Everything about a ControlPlane except its workflows."""

@@ -1,0 +1,1 @@
+"""Everything about a CredentialRotation except its workflows."""

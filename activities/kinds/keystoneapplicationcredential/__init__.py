@@ -1,0 +1,1 @@
+"""Everything about a KeystoneApplicationCredential except its workflows."""

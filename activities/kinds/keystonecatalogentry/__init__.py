@@ -1,0 +1,1 @@
+"""Everything about a KeystoneCatalogEntry except its workflows."""

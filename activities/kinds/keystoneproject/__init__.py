@@ -1,0 +1,1 @@
+"""Everything about a KeystoneProject except its workflows."""

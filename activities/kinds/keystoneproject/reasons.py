@@ -1,0 +1,22 @@
+"""KeystoneProject's conditions and their reasons (the CRD reference lists them)."""
+
+from __future__ import annotations
+
+from activities.keystone import child
+
+PROJECT_READY = "ProjectReady"
+QUOTAS_READY = "QuotasReady"
+
+PROVISIONED = "ProjectProvisioned"
+COLLISION = "ProjectCollision"
+NOT_ALLOWED = "ProjectNotAllowed"
+PROBING = child.PROBING
+WAITING = "WaitingForProject"
+FAILED = "ProjectFailed"
+ERROR = "ProjectError"
+
+QUOTAS_SET = "QuotasSet"
+ENDPOINT_MISSING = "QuotaEndpointMissing"
+QUOTAS_REFUSED = "QuotasRefused"
+QUOTAS_IGNORED = "QuotasIgnored"
+QUOTAS_ERROR = "QuotasError"

@@ -1,0 +1,182 @@
+"""The functions of a KeystoneProject. `workflows.keystoneproject` makes their decisions."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections import deque
+from dataclasses import replace
+from functools import partial
+
+from activities.api.child import Child
+from activities.api.concurrency import run_concurrently
+from activities.api.decision import Decision, Observed
+from activities.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_PROJECT, SECRET
+from activities.api.naming import CLAIMS
+from activities.api.removal import RemovalDecision
+from activities.api.secret import decode_value
+from activities.clients.errors import OpenStackError
+from activities.clients.openstack.sessions import AdminCredential, AdminSession
+from activities.engine import claims
+from activities.engine.context import StepContext, record_event
+from activities.engine.functions import implements
+from activities.engine.projection import Projection
+from activities.keystone import adoption, projects
+from activities.keystone.logins.clouds import CACERT, DOCUMENT
+from activities.keystone.steps.logins import read_keystone_ca
+from activities.keystone.steps.removal import read_importers
+from activities.kinds.keystoneproject import decide as removal
+from activities.kinds.keystoneproject import kind, manifests, quotas
+from activities.kinds.keystoneproject.decide import decide
+from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
+
+_log = logging.getLogger(__name__)
+
+OPENSTACK_SECONDS = 8.0
+"""How long `set_quotas` waits for Keystone and the services in total. The write guard allows more."""
+
+
+@implements(kind.PROVISION)
+async def provision_project(ctx: StepContext) -> Decision:
+    """Probes for the project, claims its name, and creates it. An existing project is imported instead."""
+    spec = KeystoneProjectSpec.model_validate(ctx.inputs.order.spec)
+    bodies = [ctx.children.child(KORC_PROJECT, suffix) for suffix in (manifests.PROJECT, manifests.PROBE)]
+    if spec.existing:
+        bodies.append(ctx.children.child(KORC_DOMAIN, manifests.DOMAIN))
+    async with await ctx.projection() as projection:
+        await projection.get_before_creating(*bodies)
+        if spec.existing:
+            await _prepare_import(ctx, projection)
+        decision = await projection.drive(partial(decide, ctx.inputs.ref, spec, ctx.plane))
+        if not decision.verdict.status:
+            return decision
+        # `set_quotas` does not run without quotas, so this step removes the record of any earlier ones.
+        cleanup = await projection.drive(
+            partial(quotas.decide_without_quotas, ctx.inputs.ref, ctx.children, decision.verdict)
+        )
+        return replace(decision, writes=decision.writes + cleanup.writes)
+
+
+async def _prepare_import(ctx: StepContext, projection: Projection) -> None:
+    """Records the order's cluster, and releases the claim of an order that had no `existing` before an edit."""
+    live = manifests.live_project(ctx.children, projection.observed)
+    if ctx.read_only or (live is not None and not projects.is_import(live)):
+        return
+    await ctx.record_cluster()
+    if live is None and ctx.inputs.order.status.get("conditions"):
+        await claims.drop(ctx.writer, ctx.plane.namespace, {**ctx.marks.labels, CLAIMS: "project"})
+
+
+@implements(kind.SET_QUOTAS)
+async def set_quotas(ctx: StepContext) -> Decision:
+    """Sends the quotas that no service has confirmed yet, and records the confirmed ones on the K-ORC Project."""
+    deadline = time.monotonic() + OPENSTACK_SECONDS
+    async with await ctx.projection() as projection:
+        await projection.get(ctx.children.child(KORC_PROJECT, manifests.PROJECT))
+        project = quotas.provisioned_project(ctx.inputs, ctx.children, projection.observed)
+        if project is None:
+            return Decision(verdict=quotas.WAITING)
+        plan = quotas.QuotaPlan(ctx.inputs, ctx.children, project, projection.observed.now)
+        responses = await _send_quotas(ctx, projection, plan, deadline) if plan.urls else {}
+        return await projection.drive(partial(plan.decide, responses))
+
+
+async def _send_quotas(
+    ctx: StepContext, projection: Projection, plan: quotas.QuotaPlan, deadline: float
+) -> quotas.Responses:
+    """Sends the unconfirmed values to the services, and returns the results. A read-only check sends nothing."""
+    if ctx.read_only:
+        return {}
+    # Check the write guard now, so that an obsolete step does not log in.
+    await ctx.writer.check()
+    try:
+        session = await ctx.openstack.log_in(await _read_admin_credential(ctx), deadline)
+    except OpenStackError as error:
+        return plan.same_response(quotas.Response(error=str(error), sent=False))
+    await projection.drive(plan.decide_before_sending)
+    responses = await run_concurrently(*(_send_to(service, ctx, session, plan, deadline) for service in plan.urls))
+    return dict(zip(plan.urls, responses, strict=True))
+
+
+async def _send_to(
+    service: str, ctx: StepContext, session: AdminSession, plan: quotas.QuotaPlan, deadline: float
+) -> dict[str, quotas.Response]:
+    """Returns the response for each key. After HTTP 400, it sends the request's keys one at a time."""
+    url = plan.urls[service]
+    responses: dict[str, quotas.Response] = {}
+    pending = deque(plan.requests(service))
+    while pending:
+        limits = pending.popleft()
+        try:
+            reported = await ctx.writer.set_quotas(
+                ctx.openstack, session, service, url, plan.project_id, limits, deadline
+            )
+        except OpenStackError as error:
+            response = quotas.Response(error=str(error), status=error.status)
+        else:
+            _log.info("quotas sent", extra={**ctx.log, "service": service, "quotas": limits})
+            response = quotas.Response(limits=reported)
+        if response.may_blame_a_key and len(limits) > 1:
+            pending.extendleft({key: limits[key]} for key in sorted(limits, reverse=True))
+            continue
+        responses |= dict.fromkeys(limits, response)
+        if response.error and not response.may_blame_a_key:
+            # The service is failing, or the time is up, so the remaining keys wait for the next attempt.
+            return responses | {key: replace(response, sent=False) for skipped in pending for key in skipped}
+    return responses
+
+
+async def _read_admin_credential(ctx: StepContext) -> AdminCredential:
+    """Reads the credential with which K-ORC writes, because an edited one is not verified yet."""
+    plane = ctx.plane
+    secret = await ctx.management.get(SECRET, plane.namespace, plane.managed_cred_ref["secretName"])
+    return AdminCredential(
+        plane=plane.key,
+        clouds_yaml=decode_value(secret, DOCUMENT),
+        cloud_name=plane.cloud_name,
+        ca_pem=await read_keystone_ca(ctx) or decode_value(secret, CACERT),
+        verified_since=plane.admin_credential_ready_since,
+    )
+
+
+@implements(kind.REMOVE)
+async def remove_project(ctx: StepContext) -> RemovalDecision:
+    """Deletes the order's children, and with them the project unless it has to stay."""
+    deleted: list[Child] = []
+
+    def decide_removal(observed: Observed) -> RemovalDecision:
+        decision = removal.decide_deletion(ctx.inputs, ctx.marks, observed)
+        if project := removal.deleted_project(decision, observed):
+            deleted.append(project)
+        return decision
+
+    resources = [declaration.resource for declaration in removal.CHILDREN]
+    # If the ControlPlane is gone, tolerate missing CRDs, because K-ORC may have been uninstalled with it.
+    async with await ctx.projection(optional_kinds=resources if ctx.plane_is_gone else ()) as projection:
+        await run_concurrently(
+            *(projection.follow(resource, ctx.inputs.order.plane_namespace) for resource in resources)
+        )
+        await read_importers(ctx, projection)
+        decision = await projection.drive(decide_removal)
+    if deleted:
+        await _announce_deletion(ctx, deleted[0])
+    if ctx.plane_is_gone:
+        _log.error(
+            "the ControlPlane no longer exists: deleted %d of the order's objects without waiting for their removal",
+            len(decision.remaining),
+            extra=ctx.log,
+        )
+    return decision
+
+
+async def _announce_deletion(ctx: StepContext, project: Child) -> None:
+    """Creates an Event on the ControlPlane, because the order's namespace may be terminating or on another cluster."""
+    namespace, _, name = ctx.inputs.order.plane_key.partition("/")
+    about = {"apiVersion": CONTROL_PLANE.api_version, "kind": CONTROL_PLANE.kind, "namespace": namespace, "name": name}
+    if ctx.inputs.plane is not None:
+        about["uid"] = ctx.plane.metadata.uid
+    message = (
+        f"Deleting project {adoption.name_of(project)!r} ({project.status.id}) of {ctx.inputs.ref.workflow_id}. Any"
+        " servers, volumes and networks in it remain in OpenStack."
+    )
+    await record_event(ctx, about, "DeletingProject", message)

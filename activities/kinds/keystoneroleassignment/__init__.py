@@ -1,0 +1,1 @@
+"""Everything about a KeystoneRoleAssignment except its workflows."""

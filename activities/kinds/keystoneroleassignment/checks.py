@@ -1,0 +1,304 @@
+"""The checks that can reject a KeystoneRoleAssignment."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+
+from activities.api.child import Child
+from activities.api.children import ChildManifests, ChildState, Phase
+from activities.api.controlplane import ControlPlane
+from activities.api.decision import Body, Observed, WriteOperation, write
+from activities.api.kinds import KORC_DOMAIN, KORC_KEYSTONE_GROUP, KORC_ROLE, KORC_ROLE_ASSIGNMENT, Kind
+from activities.api.naming import keystone_name_key, order_from_labels
+from activities.api.order import OrderRef
+from activities.api.payloads import StepInput
+from activities.api.references import Spec, name_at, referenced_orders
+from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.keystone import adoption, korc, lookup, membership, probing, projects
+from activities.keystone.child import import_manifest
+from activities.keystone.ids import reported_grant
+from activities.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
+from activities.keystone.messages import Edits, describe_edits, differences
+from activities.kinds.keystoneroleassignment import claim, reasons
+from activities.kinds.keystoneroleassignment.group import group_key, group_of
+from activities.kinds.keystoneroleassignment.spec import KeystoneRoleAssignmentSpec
+
+# -- refusals ----------------------------------------------------------------------------------------------------------
+# Refuses a KeystoneRoleAssignment before any child is read. A refusal leaves an existing assignment in place.
+
+LONGEST_ROLE = 64
+"""K-ORC's limit for the name of a role."""
+References = Mapping[str, Sequence[Body]]
+
+
+def check_role_and_group_allowed(inputs: StepInput) -> Verdict | None:
+    """Refuses a role or a group that the plane does not allow for the order's namespace."""
+    return _role_not_allowed(inputs) or _group_not_allowed(inputs)
+
+
+def _role_not_allowed(inputs: StepInput) -> Verdict | None:
+    """Refuses a role that is not, with exactly this spelling, in `allowedRoles` of the namespace's entry."""
+    ref = inputs.ref
+    plane = inputs.admitted_plane
+    role = inputs.order.spec["role"]
+    entry = plane.assignment(ref.namespace, ref.cluster)
+    allowed = entry.allowed_roles if entry else ()
+    if role in allowed:
+        return None
+    admitted = json.dumps(allowed, ensure_ascii=False)
+    refused = json.dumps(role, ensure_ascii=False)
+    return rejection_verdict(
+        reasons.NOT_ALLOWED,
+        f'Role {refused} is not allowed in namespace "{ref.namespace}" on {ref.location}. ControlPlane {plane.key}'
+        f" allows roles {admitted}. The order is frozen until the role is added to the namespace's allowedRoles in"
+        " spec.namespaceAssignments. Order an allowed role instead, or ask the platform team to allow this one.",
+    )
+
+
+def _group_not_allowed(inputs: StepInput) -> Verdict | None:
+    """Refuses a group that is not, with this exact name and domain, in `allowedGroups` of the namespace's entry."""
+    ref = inputs.ref
+    plane = inputs.admitted_plane
+    group = group_of(inputs.order.spec, plane)
+    entry = plane.assignment(ref.namespace, ref.cluster)
+    allowed = [listed.with_default(plane.admin_domain) for listed in entry.allowed_groups] if entry else []
+    if group is None or group in allowed:
+        return None
+    message = (
+        f'ControlPlane {plane.key} does not allow the {group} for namespace "{ref.namespace}" on {ref.location}. The'
+        " order is frozen until the group is added to the namespace's allowedGroups in spec.namespaceAssignments."
+    )
+    if allowed:
+        message += f" Allowed: {', '.join(map(str, allowed))}."
+    else:
+        # We cannot tell whether the field was never set or was pruned, because the worker has no permission to read
+        # CRDs.
+        message += (
+            " The namespace assignment has no allowedGroups. CobaltCore's ControlPlane CRD drops that field, so no"
+            " group can be allowed on a cluster with that CRD."
+        )
+    return rejection_verdict(reasons.GROUP_NOT_ALLOWED, message)
+
+
+def check_order(inputs: StepInput, references: References) -> Verdict | None:
+    """Refuses an order whose user or project is not ready, or whose role is too long."""
+    refused = membership.check_references(reasons.ASSIGNMENT_READY, inputs, references)
+    return refused or _check_role_length(inputs.order.spec["role"])
+
+
+def _check_role_length(role: str) -> Verdict | None:
+    if len(role) <= LONGEST_ROLE:
+        return None
+    message = f"spec.role has {len(role)} characters, but K-ORC accepts at most {LONGEST_ROLE}; order another role."
+    return rejection_verdict(reasons.ERROR, message)
+
+
+def rejection_verdict(reason: str, message: str) -> Verdict:
+    return not_ready(reasons.ASSIGNMENT_READY, reason, message, REFRESH_SECONDS)
+
+
+# -- existing projects -------------------------------------------------------------------------------------------------
+# Applies the rules for a role on an existing project, which no order has made.
+#
+# Such a project needs the plane's consent, and its team's group often has the ordered role already. K-ORC would adopt
+# that grant and revoke it with the order. So a group's grant is looked up before the order claims it.
+
+_PROBE = f"assignment-existing{lookup.BY_FILTER}"
+_PROOF = f"assignment-existing{lookup.PROOF_AFTER}"
+
+
+def check_project_allowed(order: OrderRef, plane: ControlPlane, project: Child | None) -> Verdict | None:
+    """Refuses a role on an imported project whose id the namespace's entry does not list.
+
+    The KeystoneProject checks that too, but it may be paused, and the owner of a target cluster can write its status.
+    """
+    if project is None or not projects.is_import(project):
+        return None
+    ids = {projects.imported_id(project), project.status.id} - {""}
+    is_reserved = projects.is_reserved(plane, project.status.resource.get("name", ""))
+    if ids and not is_reserved and all(projects.is_project_allowed(plane, order, id_) for id_ in ids):
+        return None
+    message = (
+        f"ControlPlane {plane.key} does not allow the existing project with ID {projects.imported_id(project)!r} for"
+        f' namespace "{order.namespace}" on {order.location}. The order is frozen until the project is added to the'
+        " namespace's allowedProjects in spec.namespaceAssignments. A project with a reserved name is never allowed."
+    )
+    return not_ready(reasons.ASSIGNMENT_READY, reasons.PROJECT_NOT_ALLOWED, message, REFRESH_SECONDS)
+
+
+def check_not_already_granted(
+    assignment: Body, description: str, children: ChildManifests, observed: Observed
+) -> ChildState:
+    """Returns READY once Keystone is shown to lack the grant that `assignment` would make, and COLLISION if it has it.
+
+    description  the grant, for messages: `role 'member' of group …`
+    """
+    plane = children.plane
+    probe = import_manifest(children, KORC_ROLE_ASSIGNMENT, _PROBE, assignment["spec"]["resource"])
+    proof = lookup.proof_for(children.name(_PROOF), KORC_ROLE_ASSIGNMENT, children.marks, plane, plane.cred_ref)
+    message = f"Checking whether the {description} is already assigned in Keystone"
+    match look_up(Lookup(probes=[probe], proof=proof, marks=children.marks, message=message), observed):
+        case LookupPending() as asking:
+            return asking.state()
+        case ResourceFound(live):
+            repeat = probing.delete_stale_probe(probe, live, observed)
+            return ChildState(phase=Phase.COLLISION, message=_describe_collision(description), writes=repeat)
+        case ResourceGone(proved) if korc.age(proved, observed.now) > 2 * lookup.TRUST:
+            # The result is too old to trust because the reconciliation was interrupted, so repeat the probe.
+            return LookupPending(message, (write(WriteOperation.DELETE, probe),)).state()
+        case _:
+            return ChildState(phase=Phase.READY)
+
+
+def _describe_collision(description: str) -> str:
+    return (
+        f"The {description} is already assigned in Keystone, directly or as an inherited role, and no order has granted"
+        " it. The assignment is left unchanged, even if this order is deleted. If the existing assignment is all you"
+        " need, delete this order. If an administrator removes the assignment, the order grants the role within"
+        " minutes."
+    )
+
+
+# -- edits -------------------------------------------------------------------------------------------------------------
+# Compares the spec of a KeystoneRoleAssignment, which is immutable, with its children.
+
+
+def check_not_edited(inputs: StepInput, children: ChildManifests, observed: Observed) -> Verdict | None:
+    """Freezes an order whose children are for another role, user, group or project."""
+    edits = find_edits(inputs, children, observed)
+    return rejection_verdict(reasons.ERROR, describe_edits(edits, "role assignment")) if edits else None
+
+
+def find_edits(inputs: StepInput, children: ChildManifests, observed: Observed) -> Edits:
+    """Returns the fields that differ from the children. A field is left out while no child has a value for it."""
+    references = claim.current_references(children, observed)
+    orders = referenced_orders(references)
+    provisioned = {f"{field}.name": name for field, name in orders.items()}
+    if role := _searched_name(KORC_ROLE, "role", children, observed):
+        provisioned["role"] = role
+    group = _provisioned_group(inputs, children, observed)
+    if "userRef" in orders:
+        provisioned["group"] = ""
+    elif group or "groupRef" in references:
+        provisioned |= {**group, "userRef": ""}
+    return differences(inputs.order.spec, provisioned)
+
+
+def _provisioned_group(inputs: StepInput, children: ChildManifests, observed: Observed) -> dict[str, str]:
+    """Returns the names that the imports of the group and its domain search for, by their paths in the spec."""
+    name = _searched_name(KORC_KEYSTONE_GROUP, "group", children, observed)
+    domain = _searched_name(KORC_DOMAIN, "domain", children, observed)
+    values = {"group.name": name} if name else {}
+    if domain and not _is_default_domain(inputs, name, domain):
+        values["group.domainName"] = domain
+    return values
+
+
+def _is_default_domain(inputs: StepInput, name: str, domain: str) -> bool:
+    """True if an order that omits `group.domainName` may have got this domain as the default."""
+    if name_at(inputs.order.spec, "group.domainName"):
+        return False
+    plane = inputs.admitted_plane
+    if domain == plane.admin_domain:
+        return "group" in inputs.order.spec
+    # The platform team can change the admin domain, which is no edit of the order. A tenant can only have named a
+    # domain that `allowedGroups` names for this group.
+    entry = plane.assignment(inputs.ref.namespace, inputs.ref.cluster)
+    allowed = entry.allowed_groups if entry else ()
+    return not any(group.domain_name == domain and name in ("", group.name) for group in allowed)
+
+
+def _searched_name(kind: Kind, suffix: str, children: ChildManifests, observed: Observed) -> str:
+    imported = children.find_owned(kind, suffix, observed)
+    return str(korc.import_filter(imported).get("name", "")) if imported else ""
+
+
+# -- duplicates --------------------------------------------------------------------------------------------------------
+# Finds the orders of one namespace that ask for the same grant. `claim` decides between namespaces.
+
+IS_OLDER = "is older and specifies the same"
+_RENAMED_COPY = (
+    "A likely cause is a renamed copy, such as a Kustomize overlay, whose references still name the original orders."
+    " Check the references of both orders and of any copied application credential, which would have access to the"
+    " original project. Recreate the copies with corrected references, or delete this order if it is redundant."
+)
+
+
+def normalized_group_name(spec: Spec) -> str:
+    """Returns one name for all spellings of the order's group, or an empty string for a user's role."""
+    return keystone_name_key(name_at(spec, "group"))
+
+
+def desired_grant(ref: OrderRef, spec: KeystoneRoleAssignmentSpec) -> dict[Kind, str]:
+    """Returns who gets the role, so that the watcher can find the orders that may wait for this one's claim.
+
+    The claim is on ids, and two orders have different names for them after a rename in Keystone. So the names of the
+    project, the role and a group are left out.
+    """
+    holder = f"{ref.namespace}/{spec.user_ref.name}" if spec.user_ref else "a group"
+    return {KORC_ROLE_ASSIGNMENT: holder}
+
+
+def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | None:
+    """Refuses all but the oldest of the orders that have the same names for the actor, the project and the role."""
+    duplicates = [order for order in _orders_with_same_role(inputs, siblings) if _has_same_user_or_group(inputs, order)]
+    if not duplicates:
+        return None
+    oldest = membership.oldest_duplicate(duplicates)["metadata"]
+    if oldest["name"] == inputs.ref.name:
+        return None
+    actor = "group" if "group" in inputs.order.spec else "user"
+    message = f"KeystoneRoleAssignment {inputs.ref.namespace}/{oldest['name']} {IS_OLDER} {actor}, project and role."
+    if oldest.get("deletionTimestamp"):
+        message += " That order is being deleted."
+    else:
+        message += f" {_RENAMED_COPY}"
+    waiting = [order for order in duplicates if order["metadata"]["name"] != oldest["name"]]
+    if waiting and membership.oldest_duplicate(waiting)["metadata"]["name"] == inputs.ref.name:
+        message += " Deleting only the older order does not remove the access, because this order then grants the role."
+    return rejection_verdict(reasons.DUPLICATE, message)
+
+
+def possible_sharers(inputs: StepInput, siblings: Sequence[Body]) -> set[str]:
+    """Returns the names of the other orders that may have the same grant, and are not being deleted."""
+    metadata = (order["metadata"] for order in _orders_with_same_role(inputs, siblings))
+    return {meta["name"] for meta in metadata if not meta.get("deletionTimestamp")} - {inputs.ref.name}
+
+
+def is_shared(order: OrderRef, children: ChildManifests, sharers: set[str], observed: Observed) -> bool:
+    """True if the assignment of one of these orders keeps the same grant. The teardown then leaves it to that order.
+
+    Such an assignment is from an earlier release or a backup, and its order is paused, frozen or not reconciled yet.
+    """
+    own = claim.assignment_of(children, observed)
+    grant = claim.current_grant(children, observed)
+    if own is None or own.deleting or grant is None:
+        return False
+    for other in observed.of_kind(KORC_ROLE_ASSIGNMENT):
+        owner = order_from_labels(order.kind, other.metadata.labels)
+        if owner is None or owner.cluster != order.labelled_cluster or owner.name not in sharers:
+            continue
+        if not other.deleting and not adoption.keeps_resource_on_delete(other) and reported_grant(other) == grant:
+            return True
+    return False
+
+
+def _orders_with_same_role(inputs: StepInput, siblings: Sequence[Body]) -> list[Body]:
+    """Returns the orders for the same role on the same project, for the same user or for any group."""
+    role = keystone_name_key(inputs.order.spec["role"])
+    return [order for order in siblings if keystone_name_key(order["spec"]["role"]) == role]
+
+
+def _has_same_user_or_group(inputs: StepInput, sibling: Body) -> bool:
+    """True if both orders name the same user, or the same group."""
+    own_group = group_of(inputs.order.spec, inputs.admitted_plane)
+    other_group = group_of(sibling["spec"], inputs.admitted_plane)
+    if own_group is None or other_group is None:
+        # The orders are for a user, and `siblings` contains only orders with the same `userRef`.
+        return True
+    if group_key(own_group) == group_key(other_group):
+        return True
+    # Compare the IDs too, because an earlier release may have granted the role under two names of the same group.
+    own_id = inputs.order.status.get("groupID")
+    return own_id is not None and own_id == (sibling.get("status") or {}).get("groupID")

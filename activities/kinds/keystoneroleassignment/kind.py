@@ -1,0 +1,74 @@
+"""KeystoneRoleAssignment: one role on a project."""
+
+from dataclasses import replace
+
+from activities.api import kinds
+from activities.api.declaration import Identity, OrderKind, own_claim
+from activities.api.gates import AwaitedDependency
+from activities.api.references import Reference
+from activities.api.steps import RELEASE_CLAIMS, AccessCutoff, Compensation, ConditionType, Delete, Removal, Stage, Step
+from activities.keystone.declared import FOR_RESOURCES, keystone_inspection
+from activities.keystone.membership import REFERENCED_BY_ASSIGNMENTS as HOLD
+from activities.keystone.revocation import revocation_marker
+from activities.kinds.keystoneroleassignment import checks, decide, manifests, reasons
+from activities.kinds.keystoneroleassignment.spec import KeystoneRoleAssignmentSpec
+
+_RESOURCE = kinds.KEYSTONE_ROLE_ASSIGNMENT
+_GRANT = kinds.KORC_ROLE_ASSIGNMENT
+_READY = ConditionType(
+    reasons.ASSIGNMENT_READY, metric="KeystoneRoleAssignmentProvision", error=reasons.ERROR, collision=reasons.COLLISION
+)
+ASSIGN = Step("assign_role", "assign the role of {order}", _READY)
+SETTLE_CLAIM = Stage("claim the grant, or detach the assignment if the grant is another order's")
+REVOKE = Compensation("remove_assignment", "revoke the role", (SETTLE_CLAIM, Delete(decide.CHILDREN), RELEASE_CLAIMS))
+WITHDRAW_ROLE = AccessCutoff(
+    "withdraw its roles", kinds.KORC_ROLE_ASSIGNMENT, trace_kinds=(kinds.KORC_ROLE, kinds.KORC_PROJECT)
+)
+"""Unlike the roles of a KeystoneService, this one has a claim, and its revocation may import the project."""
+
+KIND = OrderKind(
+    resource=_RESOURCE,
+    spec=KeystoneRoleAssignmentSpec,
+    reasons=reasons,
+    plane=replace(FOR_RESOURCES, reads_roles=True, awaits={AwaitedDependency.GRANT: (reasons.DUPLICATE,)}),
+    references=(
+        Reference(
+            _RESOURCE,
+            ("userRef",),
+            kinds.KEYSTONE_USER,
+            HOLD,
+            "user",
+            "Keystone removes a deleted user's roles.",
+            child=_GRANT,
+            revocation_record=revocation_marker(_GRANT),
+        ),
+        Reference(
+            _RESOURCE,
+            ("projectRef",),
+            kinds.KEYSTONE_PROJECT,
+            HOLD,
+            "project",
+            child=_GRANT,
+            revocation_record=revocation_marker(_GRANT),
+        ),
+        Reference(
+            _RESOURCE,
+            ("userRef", "projectRef"),
+            _RESOURCE,
+            "",
+            "siblings",
+            partition_key=checks.normalized_group_name,
+        ),
+    ),
+    steps=(ASSIGN,),
+    children=decide.CHILDREN,
+    identity=Identity(
+        marks=manifests.marks,
+        claim=own_claim,
+        names=checks.desired_grant,
+        fixed_children=((_GRANT, "assignment"), (kinds.KORC_ROLE, "role")),
+    ),
+    inspection=keystone_inspection(_READY),
+    removal=Removal(REVOKE.name, (REVOKE,), deletes="the role assignment"),
+    cutoffs=(WITHDRAW_ROLE,),
+)

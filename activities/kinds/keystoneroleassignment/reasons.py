@@ -1,0 +1,19 @@
+"""KeystoneRoleAssignment's condition and its reasons. `activities.keystone.membership` has those of the references."""
+
+from __future__ import annotations
+
+from activities.keystone import membership
+
+ASSIGNMENT_READY = membership.ASSIGNMENT_READY
+
+ASSIGNED = "RoleAssigned"
+NOT_ALLOWED = "RoleNotAllowed"
+GROUP_NOT_ALLOWED = "GroupNotAllowed"
+PROJECT_NOT_ALLOWED = "ProjectNotAllowed"
+WAITING_FOR_GROUP = "WaitingForGroup"
+GROUP_MISMATCH = "GroupNameMismatch"
+DUPLICATE = membership.DUPLICATE_ROLE
+COLLISION = "RoleAssignmentCollision"
+WAITING = membership.GRANTING_ROLE
+FAILED = "RoleAssignmentFailed"
+ERROR = "RoleAssignmentError"

@@ -1,0 +1,120 @@
+"""KeystoneService: a catalog entry and a service account."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from activities.api import kinds
+from activities.api.conditions import is_reported_true
+from activities.api.declaration import Identity, OrderKind
+from activities.api.gates import AwaitedDependency
+from activities.api.references import Spec
+from activities.api.requests import LiveCredential
+from activities.api.rotation import CredentialStatus
+from activities.api.steps import RELEASE_CLAIMS, Compensation, ConditionType, Delete, Removal, Rotation, Step
+from activities.keystone.declared import (
+    DISABLE_ENDPOINTS,
+    DISABLE_PROJECT,
+    DISABLE_USER,
+    FOR_LOGINS,
+    REVOKE_CREDENTIALS,
+    WITHDRAW_ROLES,
+    keystone_inspection,
+)
+from activities.keystone.logins import passwords
+from activities.keystone.removal import AWAIT_CONSUMERS
+from activities.kinds.keystoneservice import gates, identity, manifests, password, reasons, sweep
+from activities.kinds.keystoneservice.blocks import declares_credentials, outcome_if_undeclared
+from activities.kinds.keystoneservice.spec import AccountStatus, KeystoneServiceSpec
+
+_CATALOG = ConditionType(
+    reasons.CATALOG_READY,
+    metric="KeystoneServiceCatalog",
+    error=reasons.CATALOG_ERROR,
+    collision=reasons.SERVICE_COLLISION,
+    undeclared=partial(outcome_if_undeclared, "catalog"),
+    affects_credential=False,
+)
+_ACCOUNT = ConditionType(
+    reasons.ACCOUNT_READY,
+    metric="KeystoneServiceAccount",
+    error=reasons.ACCOUNT_ERROR,
+    collision=reasons.ACCOUNT_COLLISION,
+    undeclared=partial(outcome_if_undeclared, "account"),
+)
+PROVISION_CATALOG = Step("provision_catalog", "provision the catalog of {order}", _CATALOG)
+PROVISION_ACCOUNT = Step("provision_account", "provision the account of {order}", _ACCOUNT)
+PROVISION_CREDENTIAL = Step("provision_account_credential", "provision the application credential of {order}", _ACCOUNT)
+PUBLISH = Step("publish_account", "publish the account of {order}", _ACCOUNT)
+UNREGISTER = Compensation(
+    "delete_account_and_catalog", "delete them in Keystone", (AWAIT_CONSUMERS, Delete(sweep.REGISTERED, blocks=False))
+)
+UNPUBLISH = Compensation("unpublish_account", "delete Secret and backup", (Delete(sweep.PUBLISHED), RELEASE_CLAIMS))
+ROTATION = Rotation("nudge_account", next_rotation=password.next_rotation_from_status)
+
+
+def live_credential(spec: Spec, status: Mapping[str, Any]) -> LiveCredential:
+    """Returns the password or application credential that the account delivers now, for the command `rotate`.
+
+    The result has an id besides the generation, because generations begin again with a new account, or after a change
+    of `credentialType`.
+    """
+    account = AccountStatus.model_validate(status.get("account") or {})
+    if declares_credentials(spec):
+        credential = account.application_credential or CredentialStatus()
+        return replace(credential.live(), id=credential.id or "", series=f"credentials of {account.user_id}")
+
+    generation = account.password_generation or 0
+    # The status reports a new password before Keystone has it. So older credentials count as revoked only when the
+    # account is ready and no application credential remains.
+    is_applied = is_reported_true(status, reasons.ACCOUNT_READY)
+    older_logins_ended = is_applied and account.application_credential is None
+    revoked = generation - 1 if older_logins_ended else 0
+    return LiveCredential(
+        generation=generation,
+        id=account.user_id,
+        series=f"passwords of {account.user_id}",
+        revoked_generation=revoked,
+        caveat=passwords.SURVIVORS,
+    )
+
+
+KIND = OrderKind(
+    resource=kinds.KEYSTONE_SERVICE,
+    spec=KeystoneServiceSpec,
+    reasons=reasons,
+    plane=replace(
+        FOR_LOGINS,
+        check_assignment=gates.check_registration_allowed,
+        awaits={
+            AwaitedDependency.NAME: (reasons.SERVICE_COLLISION, reasons.ACCOUNT_COLLISION),
+            AwaitedDependency.STORE: (reasons.STORE_NOT_READY,),
+        },
+    ),
+    steps=(PROVISION_CATALOG, PROVISION_ACCOUNT, PROVISION_CREDENTIAL, PUBLISH),
+    children=sweep.ALL,
+    identity=Identity(
+        marks=manifests.marks,
+        children_to_keep=lambda ref, order: sweep.expected_children_filter(
+            ref, KeystoneServiceSpec.model_validate(order.spec)
+        ),
+        ids=identity.reported_ids,
+        referenced_ids=identity.other_service_ids,
+        names=identity.desired_names,
+        fixed_children=((kinds.KORC_USER, "user"), (kinds.KORC_SERVICE, "service"), (kinds.KORC_PROJECT, "project")),
+    ),
+    inspection=keystone_inspection(
+        _ACCOUNT, catalog=_CATALOG, is_supported=sweep.is_supported_child, claims=identity.declared_claims
+    ),
+    removal=Removal(
+        "remove_registration",
+        (UNREGISTER, UNPUBLISH),
+        deletes="its user, its catalog entry, and the project if the order created it",
+        when_frozen=True,
+    ),
+    rotation=ROTATION,
+    credential=live_credential,
+    lifetime=password.lifetime,
+    cutoffs=(DISABLE_USER, REVOKE_CREDENTIALS, WITHDRAW_ROLES, DISABLE_ENDPOINTS, DISABLE_PROJECT),
+)

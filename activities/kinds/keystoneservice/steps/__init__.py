@@ -1,0 +1,1 @@
+"""The steps of a KeystoneService, and their reads and writes."""

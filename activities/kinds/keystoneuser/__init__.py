@@ -1,0 +1,1 @@
+"""Everything about a KeystoneUser except its workflows."""

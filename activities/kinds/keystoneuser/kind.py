@@ -1,0 +1,87 @@
+"""KeystoneUser: a user in the plane's admin domain."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from activities.api import kinds
+from activities.api.declaration import Identity, OrderKind
+from activities.api.gates import AwaitedDependency
+from activities.api.references import Spec
+from activities.api.requests import LiveCredential
+from activities.api.steps import (
+    RELEASE_CLAIMS,
+    Compensation,
+    ConditionType,
+    Delete,
+    Removal,
+    Rotation,
+    Step,
+    read_next_rotation,
+)
+from activities.delivery import backup
+from activities.delivery.removal import BACKUPS
+from activities.delivery.secret import DELIVERED_SECRET
+from activities.keystone.declared import DISABLE_USER, FOR_LOGINS, PROOFS, SECRETS, USERS, keystone_inspection
+from activities.keystone.logins import passwords
+from activities.keystone.removal import AWAIT_CONSUMERS
+from activities.kinds.keystoneuser import decide, manifests, reasons
+from activities.kinds.keystoneuser.spec import KeystoneUserSpec, KeystoneUserStatus
+
+_USER = ConditionType(
+    reasons.USER_READY, metric="KeystoneUserProvision", error=reasons.ERROR, collision=reasons.COLLISION
+)
+_DELIVERY = ConditionType(
+    backup.DELIVERY_READY, metric="KeystoneUserDelivery", error=backup.DELIVERY_ERROR, collision=reasons.COLLISION
+)
+PROVISION = Step("provision_user", "provision the user of {order}", _USER)
+DELIVER = Step("deliver_password", "deliver the password of {order}", _DELIVERY)
+DELETE_USER = Compensation(
+    "delete_user", "delete the user in Keystone", (AWAIT_CONSUMERS, Delete((USERS, *PROOFS, SECRETS), blocks=False))
+)
+DELETE_SECRET = Compensation(
+    "delete_password_secret", "delete Secret and backup", (Delete((BACKUPS, DELIVERED_SECRET)), RELEASE_CLAIMS)
+)
+ROTATION = Rotation(
+    "request_password", next_rotation=partial(read_next_rotation, "passwordGeneration", "nextPasswordRotation")
+)
+_CHILDREN = (BACKUPS, USERS, *PROOFS, SECRETS, DELIVERED_SECRET)
+
+
+def live_password(_spec: Spec, status: Mapping[str, Any]) -> LiveCredential:
+    """Returns the password that Keystone holds now, for the command `rotate`.
+
+    All earlier generations count as revoked, because Keystone holds only one password for a user.
+    """
+    generation = status.get("passwordGeneration") or 0
+    return LiveCredential(generation=generation, revoked_generation=generation - 1, caveat=passwords.SURVIVORS)
+
+
+KIND = OrderKind(
+    resource=kinds.KEYSTONE_USER,
+    spec=KeystoneUserSpec,
+    reasons=reasons,
+    plane=replace(
+        FOR_LOGINS,
+        awaits={AwaitedDependency.NAME: (reasons.COLLISION,), AwaitedDependency.STORE: (reasons.STORE_NOT_READY,)},
+    ),
+    references=decide.REFERENCES,
+    steps=(PROVISION, DELIVER),
+    children=_CHILDREN,
+    identity=Identity(
+        marks=manifests.marks,
+        ids=lambda status: {kinds.KORC_USER: KeystoneUserStatus.read(status).user_id or ""},
+        claim=manifests.reported_claim,
+        names=lambda ref, spec: {kinds.KORC_USER: spec.effective_name(ref.name)},
+        fixed_children=((kinds.KORC_USER, "user"),),
+    ),
+    inspection=keystone_inspection(_USER),
+    removal=Removal(
+        "remove_user", (DELETE_USER, DELETE_SECRET), deletes="the user, with its roles and application credentials"
+    ),
+    rotation=ROTATION,
+    credential=live_password,
+    lifetime=decide.lifetime,
+    cutoffs=(DISABLE_USER,),
+)

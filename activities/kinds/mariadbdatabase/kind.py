@@ -1,0 +1,177 @@
+"""MariaDBDatabase: a schema on the shared MariaDB, and a credential for it that OpenBao issues."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from activities.api import gates, kinds
+from activities.api.controlplane import DB_CREDENTIALS_READY, ControlPlane
+from activities.api.declaration import Identity, OrderKind
+from activities.api.gates import AwaitedDependency, Location, PlaneRequirements, Server
+from activities.api.kinds import MARIADB
+from activities.api.meta import find_condition
+from activities.api.openbao import ONBOARDING
+from activities.api.payloads import OPENBAO
+from activities.api.removal import ChildDeclaration
+from activities.api.steps import AccessCutoff, Compensation, ConditionType, Delete, Removal, Stage, Step
+from activities.api.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+from activities.delivery.secret import DELIVERED_SECRET
+from activities.kinds.mariadbdatabase import delivery, manifests, reasons, removal
+from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseSpec
+
+# -- gates -------------------------------------------------------------------------------------------------------------
+# The gate of a MariaDBDatabase: the plane must issue database credentials.
+
+
+def require_dynamic_credentials(plane: ControlPlane) -> gates.GateFailure | None:
+    """Requires a shared MariaDB that the plane runs and whose credentials OpenBao already issues."""
+    if not plane.issues_credentials:
+        return gates.GateFailure(
+            reason=reasons.DYNAMIC_UNAVAILABLE,
+            message=f"ControlPlane {plane.key} does not issue database credentials to orders:"
+            f" {_why_no_credentials(plane)}. Ask the platform team for a ControlPlane that offers databases, and"
+            " use that one instead.",
+            requeue_after=REFRESH_SECONDS,
+        )
+    if not plane.db_credentials_ready:
+        message = (
+            f"DBCredentialsReady of ControlPlane {plane.key} is not True yet. Its database must be onboarded with"
+            f" {ONBOARDING}."
+        )
+        if reported := find_condition(plane.status.conditions, DB_CREDENTIALS_READY):
+            message += f" The condition reports {reported.reason}."
+        else:
+            message += (
+                f" If no other operator manages this ControlPlane, {gates.manage_namespace_hint(plane.namespace)}."
+            )
+        return gates.GateFailure(reason=reasons.WAITING_FOR_DB_CREDENTIALS, message=message, requeue_after=WAIT_SECONDS)
+    return None
+
+
+def _why_no_credentials(plane: ControlPlane) -> str:
+    if plane.external:
+        return "its Keystone is External, so there is no shared database"
+    if plane.spec.services.keystone.dedicated_backing_services.database is not None:
+        return "its Keystone has a dedicated database (spec.services.keystone.dedicatedBackingServices)"
+    if plane.database is None or not plane.database.cluster_ref.name:
+        return "it does not manage its database (spec.infrastructure.database has no clusterRef)"
+    return "its credentials are Static (credentialsMode)"
+
+
+# -- the ControlPlane --------------------------------------------------------------------------------------------------
+# Declares what a MariaDBDatabase needs of its plane, and which changes there have the order reconciled.
+
+
+def _mariadb_location(plane: ControlPlane) -> Location:
+    name = plane.database.cluster_ref.name if plane.database else ""
+    return plane.keystone_cluster, plane.keystone_namespace, name
+
+
+def _ca_secrets(plane: ControlPlane) -> Iterator[Location]:
+    if authority := delivery.ca_secret(plane):
+        yield plane.keystone_cluster, plane.keystone_namespace, authority
+
+
+PLANE_USE = PlaneRequirements(
+    gates=(require_dynamic_credentials,),
+    ignored_fields=(
+        "region",
+        "korc",
+        "services.keystone.public_endpoint",
+        "services.keystone.gateway",
+        "infrastructure.messaging",
+        "infrastructure.published_messaging_endpoint",
+    ),
+    remote_only_fields=("infrastructure.published_database_endpoint",),
+    secrets=_ca_secrets,
+    awaits={
+        AwaitedDependency.NAME: (reasons.COLLISION,),
+        AwaitedDependency.CLIENT_CERTIFICATE: (reasons.WAITING_FOR_CERTIFICATE, reasons.OPENBAO_ERROR),
+        AwaitedDependency.OPENBAO: (reasons.OPENBAO_ERROR,),
+        Server(MARIADB, _mariadb_location): (reasons.CLUSTER_NOT_READY,),
+    },
+)
+
+
+# -- the declaration ---------------------------------------------------------------------------------------------------
+# MariaDBDatabase: a schema on the shared MariaDB, and a credential for it that OpenBao issues.
+#
+#
+
+_DATABASE = ConditionType(
+    reasons.DATABASE_READY,
+    metric="MariaDBDatabaseProvision",
+    error=reasons.OPENBAO_ERROR,
+    invalid=reasons.NAME_INVALID,
+    collision=reasons.COLLISION,
+)
+_DELIVERY = ConditionType(
+    reasons.DELIVERY_READY, metric="MariaDBDatabaseDelivery", error=reasons.DELIVERY_ERROR, collision=reasons.COLLISION
+)
+PROVISION = Step("provision_database", "provision a schema for {order}", _DATABASE, errors=(OPENBAO,))
+DELIVER = Step("deliver_database", "deliver the credential of {order}", _DELIVERY)
+# After a collision, the OpenBao role, its users and the journal belong to the other order.
+REVOKE_DATABASE_USERS = Compensation(
+    "revoke_database_users",
+    "revoke the users, and close their connections",
+    (Stage("revoke the leases in OpenBao, close their connections, and delete the role"),),
+    after_collision=(),
+)
+STOP_DATABASE_RENEWAL = Compensation(
+    "stop_database_renewal", "delete the ExternalSecret", (Stage("delete the ExternalSecret"),)
+)
+LEAVE_SCHEMA = Stage("delete generator and Database without dropping the schema, and keep only a used schema's claim")
+DROP_OR_RETAIN_SCHEMA = Compensation(
+    "drop_or_retain_schema",
+    "apply the deletion policy",
+    # The first stage returns at once if the revocation has finished and the client certificate still exists.
+    (*REVOKE_DATABASE_USERS.stages, Stage("delete generator and Database, and drop or keep the schema and its claim")),
+    after_collision=(LEAVE_SCHEMA,),
+)
+DELETE_DATABASE_SECRET = Compensation(
+    "delete_database_secret",
+    "delete the Secret",
+    (Delete((DELIVERED_SECRET,)), Stage("delete what has no owner to collect it")),
+    after_collision=(Delete((DELIVERED_SECRET,)),),
+)
+DROP_USERS = AccessCutoff(
+    "revoke its database users and close their connections", kinds.VAULT_DYNAMIC_SECRET, by_name=True
+)
+
+
+def skipped_delivery(provision: Verdict) -> Verdict:
+    """Returns `DeliveryReady` for a delivery that is skipped because `DatabaseReady` is False."""
+    message = f"There is no credential to deliver while DatabaseReady reads {provision.reason}."
+    return not_ready(reasons.DELIVERY_READY, reasons.WAITING_FOR_CREDENTIALS, message, provision.requeue_after)
+
+
+KIND = OrderKind(
+    resource=kinds.MARIADB_DATABASE,
+    spec=MariaDBDatabaseSpec,
+    reasons=reasons,
+    plane=PLANE_USE,
+    steps=(PROVISION, DELIVER),
+    children=(*removal.CHILDREN, ChildDeclaration(kinds.SECRET)),
+    identity=Identity(
+        marks=manifests.marks,
+        claim=manifests.wanted_claim,
+        retains_claim=True,
+        # Only one ControlPlane in a namespace can issue database credentials.
+        records_plane=lambda child, plane: child.kind == kinds.VAULT_DYNAMIC_SECRET and plane.issues_credentials,
+        names=lambda ref, spec: {kinds.DATABASE: spec.effective_name(ref.name)},
+        # The generator and the teardown's record come first, because their order has users of the OpenBao role.
+        fixed_children=(
+            (kinds.VAULT_DYNAMIC_SECRET, "credentials"),
+            (kinds.LEASE, "unrevoked"),
+            (kinds.DATABASE, "database"),
+        ),
+    ),
+    removal=Removal(
+        "remove_database",
+        (REVOKE_DATABASE_USERS, STOP_DATABASE_RENEWAL, DROP_OR_RETAIN_SCHEMA, DELETE_DATABASE_SECRET),
+        deletes="the order's database users and, if its deletionPolicy is Delete, the schema and its data",
+    ),
+    credential=delivery.live_credential,
+    lifetime=delivery.lifetime,
+    cutoffs=(DROP_USERS,),
+)

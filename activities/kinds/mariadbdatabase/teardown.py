@@ -1,0 +1,507 @@
+"""The compensations of a MariaDBDatabase, and its cutoff."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import partial
+from http import HTTPStatus
+from typing import TypedDict
+
+from activities.api.child import Child
+from activities.api.concurrency import run_concurrently
+from activities.api.decision import Observed, parse_child
+from activities.api.kinds import CERTIFICATE, DATABASE, EXTERNAL_SECRET, MARIADB, SECRET, VAULT_DYNAMIC_SECRET
+from activities.api.lockout import Lockout
+from activities.api.openbao import CLIENT
+from activities.api.removal import (
+    ChildDeclaration,
+    LockoutProgress,
+    RemovalDecision,
+    access_done,
+    access_pending,
+    access_unchangeable,
+    decide_removal,
+    nothing_to_do,
+    progress_from_removal,
+)
+from activities.clients.errors import NotServed, OpenBaoError, UsersNotRevoked
+from activities.engine.context import StepContext
+from activities.engine.functions import implements
+from activities.engine.projection import Projection
+from activities.engine.reader import Elsewhere
+from activities.kinds.mariadbdatabase import kind, manifests, removal, sql
+from activities.kinds.mariadbdatabase.removal import (
+    DATABASES,
+    FETCHES,
+    GENERATORS,
+    SchemaAction,
+    SchemaDisposition,
+    SchemaProgress,
+    SchemaState,
+    decide_schema_actions,
+)
+from activities.kinds.mariadbdatabase.sql import HELD
+from activities.kinds.mariadbdatabase.steps import schema
+from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, Operation, keystone_cluster
+from activities.kinds.mariadbdatabase.steps.evidence import (
+    TeardownRecord,
+    delete_record,
+    own_users,
+    possible_users,
+    read_own_database,
+    read_record,
+    read_server,
+    save_record,
+    update_record,
+)
+from activities.kinds.mariadbdatabase.steps.revocation import (
+    OpenBaoUnusable,
+    ReplicatedServers,
+    RevocationResult,
+    confirm_revoked,
+    confirm_servers,
+    remove_role,
+    require_certificate,
+    usable_openbao,
+)
+from activities.kinds.mariadbdatabase.steps.schema import DeletedSchema
+
+_log = logging.getLogger(__name__)
+
+
+# -- access ------------------------------------------------------------------------------------------------------------
+# Revokes the database users of a deleted MariaDBDatabase.
+#
+# This needs the ControlPlane's client certificate for OpenBao. If that is missing for five minutes, the teardown
+# continues without the revocation. The schema then stays claimed, and the teardown's record outlasts the order.
+
+
+@implements(kind.REVOKE_DATABASE_USERS)
+async def revoke_database_users(step_context: StepContext) -> RemovalDecision:
+    """Revokes the order's database users. The later compensations do not start while this one is waiting."""
+    ctx = await DatabaseContext.for_teardown(step_context)
+    if ctx.read_only:
+        # A read-only check does not log in to OpenBao. It relies on the later stages to report any remaining work.
+        return RemovalDecision()
+    try:
+        waits_for = await _revoke_and_confirm(ctx)
+    except OpenBaoUnusable as cause:
+        waits_for = await _wait_or_give_up(ctx, cause)
+    except UsersNotRevoked as error:
+        _log.warning("deletion is blocked: %s", error, extra=ctx.log)
+        waits_for = removal.describe_unrevoked(ctx.role_name)
+    return RemovalDecision(remaining=(waits_for,) if waits_for else ())
+
+
+async def revoke_again(ctx: DatabaseContext, *, is_logged: bool) -> bool:
+    """Revokes a user that External Secrets may have fetched during the first revocation. False if that failed."""
+    try:
+        await ctx.once(Operation.REVOKE_AGAIN, partial(remove_role, ctx, may_skip=True))
+    except OpenBaoUnusable as cause:
+        if is_logged:
+            _log.warning('%s; leaving database role "%s" to its TTLs', cause, ctx.role_name, extra=ctx.log)
+        return False
+    if is_logged:
+        _log.info("leases revoked and role deleted", extra={**ctx.log, "role": ctx.role_name})
+    return True
+
+
+async def _revoke_and_confirm(ctx: DatabaseContext) -> str:
+    """Revokes the order's users, and has MariaDB confirm that. Returns what the deletion waits for, if anything."""
+    # Check this even if the revocation has finished, because the later compensations need the certificate too.
+    await require_certificate(ctx)
+    if not ctx.plane_is_gone:
+        await _set_missing_since(ctx, None)
+    if ctx.has_finished(Operation.CONFIRM_REVOCATION):
+        return ""
+    await ctx.once(Operation.REVOKE, partial(remove_role, ctx))
+    # Read the Database only now, so that the revocation does not wait for Keystone's cluster.
+    await update_record(ctx, database=await read_own_database(ctx))
+    if waits_for := await _confirm_revocation(ctx):
+        # Discard the recorded results, so that the next attempt checks the database users again.
+        await ctx.discard_journal()
+    else:
+        await ctx.finish(Operation.CONFIRM_REVOCATION)
+    return waits_for
+
+
+async def _confirm_revocation(ctx: DatabaseContext) -> str:
+    """Checks in MariaDB that the order's users can no longer log in. Returns what the deletion still waits for."""
+    db_users = await possible_users(ctx)
+    if db_users is None:
+        return ""
+    async with usable_openbao(ctx) as session:
+        try:
+            result = await confirm_revoked(ctx, session, db_users, drop_locked=True)
+        except OpenBaoError as error:
+            if ctx.plane_is_gone or error.status != HTTPStatus.INTERNAL_SERVER_ERROR:
+                raise
+            _log.warning("deletion is blocked: %s", error, extra=ctx.log)
+            return removal.describe_unverified_revocation(db_users.schema or "")
+    if result is not RevocationResult.LOGINS_LEFT:
+        return ""
+    if not ctx.plane_is_gone:
+        return removal.describe_users_without_lease(db_users)
+    text = (
+        "some database users of the deleted order could not be revoked and can still log in; the operator will not"
+        " retry, because the ControlPlane no longer exists. %s"
+    )
+    _log.error(text, sql.describe_lock(db_users.schema, db_users.delivered_user), extra=ctx.log)
+    return ""
+
+
+async def _wait_or_give_up(ctx: DatabaseContext, cause: OpenBaoUnusable) -> str:
+    """Waits a limited time for the client certificate, and then lets the deletion continue without revoking."""
+    if ctx.plane_is_gone:
+        _log.error("the ControlPlane no longer exists, and OpenBao leases may remain: %s", cause, extra=ctx.log)
+        return ""
+    await update_record(ctx, database=await read_own_database(ctx))
+    record = await read_record(ctx)
+    db_users = await possible_users(ctx)
+    now = datetime.now(UTC)
+    since = ctx.inputs.order.deleted or now - removal.CERTIFICATE_WAIT
+    missing_since = record.missing_since if record else None
+    if db_users is not None:
+        # Count from when the certificate was first missed, because the deletion may have been blocked before that.
+        await _set_missing_since(ctx, missing_since or now)
+        since = max(since, missing_since or now)
+    elif missing_since is not None and missing_since >= since:
+        # This teardown has no users left to revoke, for example because another order now has the schema name.
+        await _set_missing_since(ctx, None)
+    if cause.may_pass and now < since + removal.CERTIFICATE_WAIT and await _will_be_issued(ctx):
+        return removal.describe_missing_certificate(ctx.plane.namespace)
+    if db_users is not None:
+        remedy = sql.describe_lock(db_users.schema, db_users.delivered_user)
+        text = "the database users of schema %r were not revoked, and stay valid until their leases expire. %s"
+        _log.error(text, db_users.schema, remedy, extra={**ctx.log, "role": ctx.role_name})
+    return ""
+
+
+async def _set_missing_since(ctx: DatabaseContext, since: datetime | None) -> None:
+    if record := await read_record(ctx):
+        await save_record(ctx, replace(record, missing_since=since))
+
+
+async def _will_be_issued(ctx: DatabaseContext) -> bool:
+    """True if the Certificate exists from which cert-manager writes the client's Secret."""
+    with suppress(NotServed):
+        return await ctx.management.get(CERTIFICATE, ctx.plane.namespace, CLIENT) is not None
+    return False
+
+
+# -- replicas ----------------------------------------------------------------------------------------------------------
+# Confirms on every server of a replicated MariaDB that a deleted order has no access left.
+#
+# The teardown retries a server that has not confirmed for ten minutes, and then continues. The schema is still dropped,
+# but its name stays claimed, because a remaining connection could access the next schema of that name.
+
+
+class ReplicaConfirmation(TypedDict):
+    """The result of checking a replicated MariaDB. `awaited` lists the failed servers that may still recover."""
+
+    is_complete: bool
+    awaited: list[str]
+
+
+async def confirm_on_all_servers(ctx: DatabaseContext, servers: ReplicatedServers) -> ReplicaConfirmation:
+    """Closes the order's connections on each server, unless the journal has the result of an earlier attempt."""
+    try:
+        return await ctx.once(Operation.CONFIRM_ON_SERVERS, partial(_confirm_on_servers, ctx, servers))
+    except OpenBaoUnusable as cause:
+        _log.error("the order's database connections may still be open: %s", cause, extra=ctx.log)
+        return ReplicaConfirmation(is_complete=False, awaited=[])
+
+
+async def wait_for_servers(ctx: DatabaseContext, awaited_servers: list[str]) -> str:
+    """Returns a message while the teardown has to wait for `awaited_servers`, and otherwise an empty string."""
+    if not awaited_servers or ctx.plane_is_gone:
+        return ""
+    assert ctx.journal is not None
+    end = await ctx.journal.end_of_wait(removal.SERVER_WAIT)
+    if end is None and (deleted_at := ctx.inputs.order.deleted) is not None:
+        end = deleted_at + removal.SERVER_WAIT
+    if end is None or datetime.now(UTC) >= end:
+        return ""
+    await ctx.journal.repeat(Operation.CONFIRM_ON_SERVERS)
+    # Mark the order as retrying, so that its backoff does not grow beyond the end of the wait.
+    ctx.retries.in_progress = True
+    return removal.describe_awaited_servers(awaited_servers, end)
+
+
+async def _confirm_on_servers(ctx: DatabaseContext, servers: ReplicatedServers) -> ReplicaConfirmation:
+    db_users = await possible_users(ctx) if servers.has_replicas else None
+    if db_users is None:
+        return ReplicaConfirmation(is_complete=True, awaited=[])
+    async with usable_openbao(ctx, may_skip=True) as session:
+        faults = await servers.confirm(session, db_users)
+    awaited_servers = [server.pod for server in sorted(faults) if faults[server].may_pass]
+    return ReplicaConfirmation(is_complete=not faults, awaited=awaited_servers)
+
+
+# -- children ----------------------------------------------------------------------------------------------------------
+# Deletes the Kubernetes objects of a deleted MariaDBDatabase.
+
+
+@implements(kind.STOP_DATABASE_RENEWAL)
+async def stop_database_renewal(step_context: StepContext) -> RemovalDecision:
+    """Deletes the ExternalSecret, so that External Secrets requests no further database users."""
+    return await _delete(DatabaseContext.from_context(step_context), FETCHES)
+
+
+@implements(kind.DELETE_DATABASE_SECRET)
+async def delete_database_secret(step_context: StepContext) -> RemovalDecision:
+    """Deletes the journal, and the objects that the earlier stages and the garbage collector leave behind."""
+    ctx = await DatabaseContext.for_teardown(step_context)
+    if ctx.read_only:
+        return RemovalDecision()
+    if ctx.plane_is_gone:
+        await _delete(ctx, GENERATORS)
+    await _delete_unowned_secret(ctx)
+    await ctx.discard_journal()
+    return RemovalDecision()
+
+
+async def _delete(ctx: DatabaseContext, declaration: ChildDeclaration) -> RemovalDecision:
+    """Deletes the order's children of one kind. It does not block the later stages."""
+    async with ctx.projection_over({}, optional_kinds=ctx.optional_kinds) as projection:
+        await projection.follow(declaration.resource, ctx.namespace_of(declaration))
+        decision = await projection.drive(
+            lambda observed: decide_removal((declaration,), ctx.marks, ctx.inputs.plane, observed)
+        )
+    return replace(decision, blocks_later_stages=False)
+
+
+async def _delete_unowned_secret(ctx: DatabaseContext) -> None:
+    """Deletes the Secret from External Secrets if a restore has removed its owner, so it is not garbage collected."""
+    namespace = ctx.inputs.order.plane_namespace
+    raw = await ctx.management.get(SECRET, namespace, manifests.credentials_name(ctx.inputs.ref))
+    if raw is None:
+        return
+    meta = parse_child(SECRET, raw).metadata
+    if not meta.owner_references and ctx.marks.owns(meta):
+        await ctx.writer.delete(SECRET, namespace, meta.name, meta.uid)
+
+
+# -- the schema --------------------------------------------------------------------------------------------------------
+# Deletes the Database of a deleted MariaDBDatabase, drops or retains its schema, and releases or keeps the name.
+#
+# `activities.kinds.mariadbdatabase.removal` makes that decision.
+
+
+@implements(kind.DROP_OR_RETAIN_SCHEMA)
+async def drop_or_retain_schema(step_context: StepContext) -> RemovalDecision:
+    """Deletes the Database and the generator, and drops or retains the schema according to the deletion policy."""
+    ctx = await DatabaseContext.for_teardown(step_context)
+    async with _follow(ctx, _deleted_children(ctx)) as projection:
+        if ctx.read_only:
+            # The disposition only affects the Database's cleanup policy, which is already written.
+            decision = await projection.drive(partial(_decide_children, ctx, SchemaDisposition.UNKEYED))
+        else:
+            database = _own_database(ctx, projection.observed)
+            await update_record(ctx, database=database)
+            deleted = await schema.find_schema(ctx, has_database=database is not None)
+            has_live_children = bool(_decide_children(ctx, deleted.disposition, projection.observed).writes)
+            # Revoke before every drop too, because a remaining user could access the next schema of this name.
+            must_revoke = has_live_children or deleted.disposition.drops
+            is_revoked = must_revoke and await revoke_again(ctx, is_logged=has_live_children)
+            # Close connections on all servers first, because a tenant's lock on a replica would block the DROP there.
+            confirmation = await confirm_on_all_servers(ctx, deleted.servers)
+            # The children are deleted only after this wait, so if none is left to delete, the wait is already over.
+            if has_live_children and (wait := await wait_for_servers(ctx, confirmation["awaited"])):
+                return RemovalDecision(remaining=(wait,))
+            decision = await _remove(
+                ctx, deleted, projection, is_revoked=is_revoked, is_confirmed=confirmation["is_complete"]
+            )
+    causes = await _describe_unready_server(ctx, projection.observed)
+    return replace(decision, remaining=(*decision.remaining, *causes), blocks_later_stages=False)
+
+
+@implements(kind.LEAVE_SCHEMA)
+async def leave_schema(step_context: StepContext) -> RemovalDecision:
+    """Removes the children of an order that does not have its child prefix. It uses no role in OpenBao.
+
+    A schema that the order has used is kept with its claim, whatever the policy, because its owner cannot be checked.
+    """
+    ctx = DatabaseContext.from_context(step_context)
+    children = (GENERATORS, DATABASES)
+    async with _follow(ctx, children) as projection:
+        if not ctx.read_only:
+            await schema.keep_used_schema(ctx, _own_database(ctx, projection.observed))
+        return await projection.drive(
+            lambda observed: removal.decide_children(
+                children, ctx.spec, ctx.marks, ctx.inputs.plane, observed, SchemaDisposition.KEPT
+            )
+        )
+
+
+async def _remove(
+    ctx: DatabaseContext, deleted: DeletedSchema, projection: Projection, *, is_revoked: bool, is_confirmed: bool
+) -> RemovalDecision:
+    """Deletes the children, then drops or keeps the schema and its claim, and finally deletes the teardown's record.
+
+    is_revoked    the order's users have just been revoked
+    is_confirmed  no server may still have a connection of theirs
+    """
+    if not is_confirmed and deleted.disposition is not SchemaDisposition.KEPT:
+        text = (
+            "schema name %r stays reserved for the deleted order, because its database connections may still be"
+            " open. To release the name, recreate the order and delete it again"
+        )
+        _log.warning(text, deleted.name, extra=ctx.log)
+    record = await read_record(ctx)
+    state = SchemaState(
+        disposition=deleted.disposition,
+        are_connections_closed=is_confirmed,
+        plane_is_gone=ctx.plane_is_gone,
+        has_unrevoked_users=record is not None and record.missing_since is not None,
+    )
+    await _perform(ctx, deleted, decide_schema_actions(state))
+
+    def decide(observed: Observed) -> RemovalDecision:
+        decision = _decide_children(ctx, deleted.disposition, observed)
+        if ctx.plane_is_gone and deleted.disposition.drops and is_revoked:
+            # Wait for the Database to disappear. Changing its cleanup policy triggers mariadb-operator, which would
+            # recreate the schema right after the drop.
+            return replace(decision, linger=bool(decision.remaining))
+        return decision
+
+    decision = await projection.drive(decide)
+    state = replace(
+        state, progress=SchemaProgress.CHILDREN_LEFT if decision.remaining else SchemaProgress.CHILDREN_GONE
+    )
+    if SchemaAction.DROP in decide_schema_actions(state):
+        try:
+            state = replace(state, progress=await schema.drop_schema(ctx, deleted, is_revoked=is_revoked))
+        except OpenBaoError as error:
+            if error.sql != HELD:
+                raise
+            return RemovalDecision(remaining=(removal.describe_locked_schema(deleted.name or ""), *decision.remaining))
+    await _perform(ctx, deleted, decide_schema_actions(state))
+    if not state.has_unrevoked_users and (ctx.plane_is_gone or not decision.remaining):
+        await delete_record(ctx)
+    return decision
+
+
+async def _perform(ctx: DatabaseContext, deleted: DeletedSchema, actions: Iterable[SchemaAction]) -> None:
+    """Performs actions other than the drop, whose result needs a new decision."""
+    for action in actions:
+        match action:
+            case SchemaAction.CLAIM if deleted.is_unclaimed:
+                await schema.claim_without_key(ctx, deleted.claim_name)
+            case SchemaAction.DROP_LOCKED_USERS:
+                await schema.drop_locked_users(ctx, deleted)
+            case SchemaAction.KEEP_NAME:
+                await schema.keep_name(ctx, deleted.claim_name, is_used=deleted.had_children)
+            case SchemaAction.RELEASE_NAME:
+                await schema.release_name(ctx, deleted.claim_name)
+            case SchemaAction.ADD_KEY:
+                await schema.add_key(ctx, deleted.claim_name)
+
+
+@asynccontextmanager
+async def _follow(ctx: DatabaseContext, children: Sequence[ChildDeclaration]) -> AsyncIterator[Projection]:
+    elsewhere: Elsewhere = {DATABASE: await keystone_cluster(ctx)}
+    async with ctx.projection_over(elsewhere, optional_kinds=ctx.optional_kinds) as projection:
+        await run_concurrently(*(projection.follow(child.resource, ctx.namespace_of(child)) for child in children))
+        yield projection
+
+
+def _deleted_children(ctx: DatabaseContext) -> Sequence[ChildDeclaration]:
+    # Without the ControlPlane, keep the generator until the last stage, because it has OpenBao's address for a retry.
+    return (DATABASES,) if ctx.plane_is_gone else (GENERATORS, DATABASES)
+
+
+def _decide_children(ctx: DatabaseContext, disposition: SchemaDisposition, observed: Observed) -> RemovalDecision:
+    return removal.decide_children(_deleted_children(ctx), ctx.spec, ctx.marks, ctx.inputs.plane, observed, disposition)
+
+
+def _own_database(ctx: DatabaseContext, observed: Observed) -> Child | None:
+    return next(iter(removal.own_databases(ctx.marks, observed)), None)
+
+
+async def _describe_unready_server(ctx: DatabaseContext, observed: Observed) -> tuple[str, ...]:
+    """Returns the MariaDB as a cause of the deletion's wait, if it is not Ready and the order still has a Database."""
+    if ctx.plane_is_gone or _own_database(ctx, observed) is None:
+        return ()
+    server = await read_server(ctx)
+    return removal.describe_unready(parse_child(MARIADB, server)) if server else ()
+
+
+# -- lockouts ----------------------------------------------------------------------------------------------------------
+# Ends the logins of a MariaDBDatabase for a lockout, and closes their connections. The schema stays.
+#
+# The role in OpenBao and the ExternalSecret are deleted too, so that nothing issues another user. After an undo, the
+# order makes both again, and External Secrets fetches at once.
+
+_WHAT = "database users"
+
+
+@implements(kind.DROP_USERS)
+async def drop_users(step_context: StepContext, lockout: Lockout) -> LockoutProgress:
+    """Drops or locks the order's SQL users for a lockout.
+
+    `revoke --undo` finishes that work too. If OpenBao fails then, the undo reports that and does not wait.
+    """
+    ctx = DatabaseContext.from_context(step_context)
+    try:
+        progress = await _drop_users(ctx)
+    except OpenBaoError as error:
+        if lockout.undo:
+            command = f"c5c3-orders rotate --now {ctx.inputs.ref.workflow_id}"
+            message = f"The database users may not have been dropped; revoke them with `{command}`. OpenBao: {error}"
+            return access_unchangeable(_WHAT, message)
+        return access_pending(_WHAT, f"OpenBao cannot drop the database users: {error}")
+    if lockout.undo and not progress.linger:
+        # No revocation is pending, and the order's next reconciliation restores its access.
+        return nothing_to_do()
+    return progress
+
+
+async def _drop_users(ctx: DatabaseContext) -> LockoutProgress:
+    namespace = ctx.plane.namespace
+    record = await read_record(ctx)
+    async with ctx.projection_over({}, optional_kinds=(EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)) as projection:
+        await projection.list(namespace, (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET))
+        could_fetch = bool(projection.observed.of_kind(EXTERNAL_SECRET))
+        has_children = bool(projection.observed.children)
+
+        try:
+            granted = await remove_role(ctx)
+        except OpenBaoUnusable:
+            return _without_openbao(namespace, record, has_children=has_children)
+
+        database = await read_own_database(ctx)
+        schema = manifests.declared_schema(database) if database else granted or (record.schema if record else None)
+        db_users = await own_users(ctx, schema, ctx.plane.keystone_namespace)
+        servers = await ReplicatedServers.read(ctx)
+        async with usable_openbao(ctx) as session:
+            end = await confirm_revoked(ctx, session, db_users)
+            if end is RevocationResult.LOGINS_LEFT:
+                remedy = sql.describe_lock(db_users.schema, db_users.delivered_user)
+                return access_unchangeable(
+                    _WHAT, f"OpenBao has no lease for some of the database users, so it cannot revoke them. {remedy}."
+                )
+            remark = await confirm_servers(session, db_users, servers, end)
+        if not could_fetch:
+            return access_done(_WHAT, remark)
+        decision = await projection.drive(
+            lambda observed: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, observed)
+        )
+    # Revoke again, because a fetch by External Secrets that was in progress may have just created another user.
+    await remove_role(ctx)
+    return progress_from_removal(_WHAT, decision, remark)
+
+
+def _without_openbao(namespace: str, record: TeardownRecord | None, *, has_children: bool) -> LockoutProgress:
+    """Reports on the order's users while the plane has no login for OpenBao."""
+    cause = f"OpenBao cannot be reached without the ControlPlane's secret store and Secret {namespace}/{CLIENT}."
+    if has_children:
+        return access_pending(_WHAT, cause)
+    if record is None:
+        return nothing_to_do()
+    remedy = sql.describe_lock(record.schema)
+    return access_unchangeable(_WHAT, f"The order was deleted without revoking its database users. {cause} {remedy}.")

@@ -1,0 +1,1 @@
+"""The steps of a RabbitMQVhost, and their reads and writes."""

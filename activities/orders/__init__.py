@@ -1,1 +1,0 @@
-"""The activities that all kinds share."""

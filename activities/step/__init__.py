@@ -1,1 +1,0 @@
-"""Runs the steps and the removal that a kind declares."""

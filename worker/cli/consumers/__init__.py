@@ -1,1 +1,0 @@
-"""Finds workloads that still use a replaced credential, for `doctor` and `explain`."""

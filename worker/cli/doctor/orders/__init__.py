@@ -1,1 +1,0 @@
-"""The checks of the orders, of the systems that they need, and of what they have left."""

@@ -1,1 +1,0 @@
-"""The checks of each ControlPlane, and of the systems that it names."""

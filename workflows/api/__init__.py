@@ -1,1 +1,0 @@
-"""Frozen models of the orders and of the other resources that they depend on."""

@@ -1,1 +1,0 @@
-"""The models of each kind's spec and status. `deploy/crds` has their definitions."""

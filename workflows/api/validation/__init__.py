@@ -1,1 +1,0 @@
-"""Validates orders, because the administrator of a target cluster can change the CRDs and write any object."""

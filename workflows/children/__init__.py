@@ -1,1 +1,0 @@
-"""Manifests, state and removal of an order's children, for any controller."""

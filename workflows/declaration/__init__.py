@@ -1,1 +1,0 @@
-"""The types that declare a kind of order, and the registry of declared kinds."""

@@ -1,1 +1,0 @@
-"""The Secret beside an order, its backup in OpenBao, and rotation with an overlap."""

@@ -1,1 +1,0 @@
-"""Creates and changes a managed child without taking over a foreign resource."""

@@ -1,1 +1,0 @@
-"""Detects drift at a resync: checks whether an order's resources were changed manually in Keystone."""

@@ -1,1 +1,0 @@
-"""The account block: its project, user, password and roles."""

@@ -1,1 +1,0 @@
-"""Delivers an account's login through OpenBao."""
