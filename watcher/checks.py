@@ -10,7 +10,7 @@ import logging
 from functools import partial
 
 from activities.api.concurrency import run_concurrently
-from activities.api.declaration import Registry
+from activities.api.declaration import DeclaredKinds
 from activities.api.gates import install_command
 from activities.api.kinds import LEASE, SECRET, Kind
 from activities.clients.errors import ClusterError
@@ -27,7 +27,7 @@ _NOTHING = {"c5c3.io/start-check": "none"}
 """A selector that matches nothing, so the list tests the permission without transferring objects."""
 
 
-async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: Registry) -> None:
+async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: DeclaredKinds) -> None:
     """Waits for the management cluster. Raises `CannotStart` if a permission or an order's CRD is missing there."""
     # This first list waits for the API server. The others run concurrently, because each failing kind takes seconds.
     registrations = await _list_with_retries(

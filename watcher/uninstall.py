@@ -21,9 +21,9 @@ from activities.clients.kube.clusters import (
     kubeconfig_of,
     namespaces_of,
 )
+from activities.kinds.registry import ORDER_KINDS
 from watcher.settings import WatcherSettings
 from worker.runtime import start
-from workflows.registry import REGISTRY
 
 _NAMED = 5
 """The maximum number of orders named per kind."""
@@ -59,8 +59,8 @@ async def orders_left(settings: WatcherSettings) -> list[str]:
 async def _obstacles_on(cluster: Cluster, namespaces: Sequence[str | None]) -> list[str]:
     obstacles = []
     where = f"on cluster {cluster.name}" if cluster.name else "on the management cluster"
-    for kind in REGISTRY.definitions(on_target=bool(cluster.name)):
-        if REGISTRY[kind.kind].removal is None:
+    for kind in ORDER_KINDS.definitions(on_target=bool(cluster.name)):
+        if ORDER_KINDS[kind.kind].removal is None:
             # Skip kinds without a finalizer, because their objects can still be deleted after the uninstall.
             continue
         names: list[str] = []

@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any
 
 from activities.api.concurrency import run_concurrently
-from activities.api.declaration import Registry
+from activities.api.declaration import DeclaredKinds
 from activities.api.gates import install_command
 from activities.api.kinds import CERTIFICATE, CONTROL_PLANE, KORC_PROJECT, KORC_REGION, LEASE, MARIADB, Kind
 from activities.api.naming import REFERENCE_LEASE, WATCHER_LEASE
@@ -32,7 +32,7 @@ _POLL_SECONDS = 1.0
 
 
 async def check_cluster(
-    cluster: Cluster, settings: WorkerSettings, registry: Registry, *, timeout: float | None = None
+    cluster: Cluster, settings: WorkerSettings, registry: DeclaredKinds, *, timeout: float | None = None
 ) -> None:
     """Raises CannotStart if a required CRD or permission is missing, or if CobaltCore serves the same cluster."""
     if timeout is None:
@@ -41,7 +41,7 @@ async def check_cluster(
     await retry_transient_errors(partial(_check_kinds_and_cobaltcore, cluster, settings, registry), timeout=timeout)
 
 
-async def _check_kinds_and_cobaltcore(cluster: Cluster, settings: WorkerSettings, registry: Registry) -> None:
+async def _check_kinds_and_cobaltcore(cluster: Cluster, settings: WorkerSettings, registry: DeclaredKinds) -> None:
     needed = tuple(dict.fromkeys((*registry.definitions(), CONTROL_PLANE, KORC_PROJECT)))
     if missing := await _describe_missing_crds(cluster, needed, settings.operator_namespace):
         command = install_command(settings.serve_planes or "NAMESPACE", settings.operator_namespace)

@@ -20,11 +20,11 @@ from temporalio.client import Client
 from temporalio.service import RPCError
 from temporalio.worker import Worker
 
-from activities.api.declaration import Registry
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, connect_management
 from activities.clients.openbao.sessions import OpenBao
 from activities.engine.context import StepOptions
+from activities.engine.steps import Registry
 from worker import assembly, health, versions
 from worker.checks import check_cluster, wait_for_standalone_handover
 from worker.runtime import temporal

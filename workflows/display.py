@@ -15,6 +15,7 @@ from activities.api.naming import truncate_to_bytes
 from activities.api.order import OrderRef
 from activities.api.times import rfc3339
 from activities.api.verdict import DELETING
+from activities.engine.steps import compensations_of, steps_of
 from workflows.schedule import NextWait, ReconcileResult
 
 _MARKUP = re.compile(r"[\\*_~<&\[@]|://|www\.|^[#>+-]", re.IGNORECASE)
@@ -62,12 +63,12 @@ def activity_summary(kind: OrderKind, activity: str, result: ReconcileResult) ->
         return "remove the finalizer"
     if kind.inspection and activity == kind.inspection.inspector.activity:
         return "check for drift"
-    for compensation in kind.compensations:
+    for compensation in compensations_of(kind):
         if compensation.name == activity:
             return compensation.summary
     if kind.removal and activity == kind.removal.activity:
         return "all compensations"
-    for step in kind.steps:
+    for step in steps_of(kind):
         if step.name == activity:
             return f"for {step.condition.type}"
     # The only remaining activity is the one that requests a rotation.

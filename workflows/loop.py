@@ -284,12 +284,14 @@ class OrderWorkflow:
         started_at = workflow.now()
         if retry is None:
             retry = retries.ONCE if self._attempt.tries_once else retries.RETRY
+        is_slow = self.kind.is_slow and activity.result in (Outcome, payloads.RemovalOutcome)
         try:
             result: Answer = await workflow.execute_activity(
                 activity.name,
                 argument,
                 result_type=activity.result,
-                start_to_close_timeout=payloads.START_TO_CLOSE,
+                start_to_close_timeout=payloads.LONGEST_SLOW_STEP if is_slow else payloads.START_TO_CLOSE,
+                heartbeat_timeout=payloads.START_TO_CLOSE if is_slow else None,
                 retry_policy=retry,
                 summary=display.activity_summary(self.kind, activity.name, self.result),
                 priority=waiting.priority(self.kind, activity.name, self.ref, has_run_step=self._attempt.has_run_step),

@@ -16,9 +16,8 @@ with workflow.unsafe.imports_passed_through():
     from activities.api.conditions import false_condition_types
     from activities.api.controlplane import ControlPlane
     from activities.api.payloads import InspectionInput, InspectionResult
-    from activities.api.sequence import Compensations, Steps
-    from activities.api.steps import Step
     from activities.api.verdict import DELETING, Outcome, Verdict, not_ready
+    from activities.engine.steps import Compensations, Step, Steps
 
 
 # -- provisioning and teardown -----------------------------------------------------------------------------------------
@@ -68,7 +67,7 @@ class ProvisioningWorkflow(OrderWorkflow):
             return admission.found
         resync = self.requests.is_manual
         inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admission.plane, resync=resync)
-        steps = Steps(self.kind.steps, inputs, self.execute)
+        steps = Steps(self.kind, inputs, self.execute)
         await self.provision(steps)
         return steps.outcome
 

@@ -1,8 +1,12 @@
-"""The kinds that c5c3-orders manages. The worker and the watcher receive this registry as an argument."""
+"""The workflows of all kinds. Importing them also declares their steps and compensations."""
 
-from collections.abc import Collection
-
-from activities.api.declaration import Registry
+# These modules implement the declarations that several kinds share.
+import activities.delivery.steps.stores
+import activities.keystone.steps.cutoffs
+import activities.keystone.steps.removal
+import activities.keystone.steps.resync  # noqa: F401
+from activities.api.declaration import DeclaredKinds
+from activities.engine.steps import Registry
 from workflows.controlplane.workflow import ControlPlane as ControlPlaneWorkflow
 from workflows.credentialrotation.workflow import CredentialRotation
 from workflows.keystoneapplicationcredential.teardown import KeystoneApplicationCredentialTeardown
@@ -22,7 +26,7 @@ from workflows.mariadbdatabase.workflow import MariaDBDatabase
 from workflows.rabbitmqvhost.teardown import RabbitMQVhostTeardown
 from workflows.rabbitmqvhost.workflow import RabbitMQVhost
 
-REGISTRY = Registry(
+_WORKFLOWS = (
     KeystoneProject,
     KeystoneProjectTeardown,
     KeystoneService,
@@ -40,20 +44,10 @@ REGISTRY = Registry(
     RabbitMQVhost,
     RabbitMQVhostTeardown,
     CredentialRotation,
+    ControlPlaneWorkflow,
 )
-"""The kinds of orders."""
 
 
-def with_planes(namespaces: Collection[str]) -> Registry:
-    """Returns a registry that also manages the ControlPlanes of these namespaces."""
-    return Registry(*REGISTRY.workflows, ControlPlaneWorkflow, only_in={ControlPlaneWorkflow.kind.name: namespaces})
-
-
-def served_kinds(plane_namespaces: Collection[str] | None, *, rotations: bool) -> Registry:
-    """Returns the registry for an installation's settings.
-
-    plane_namespaces  the namespaces whose ControlPlanes are managed. With None, the registry lacks that kind
-    rotations         False leaves CredentialRotations to CobaltCore
-    """
-    registry = REGISTRY if plane_namespaces is None else with_planes(plane_namespaces)
-    return registry if rotations else registry.without_kind(CredentialRotation.kind.resource)
+def with_workflows(kinds: DeclaredKinds) -> Registry:
+    """Returns the registry that a worker needs for these kinds."""
+    return Registry(*(each for each in _WORKFLOWS if each.kind in kinds), only_in=kinds.only_in)

@@ -20,6 +20,7 @@ from activities.api.order import OrderRef
 from activities.api.payloads import InspectionState, ObservedOrder
 from activities.api.requests import LAST_RESYNC
 from activities.api.times import rfc3339
+from activities.engine.steps import compensations_of, steps_of
 from workflows import display
 from workflows.schedule import WakeCause
 
@@ -143,8 +144,8 @@ def priority(kind: OrderKind, activity: str, ref: OrderRef, *, has_run_step: boo
     has given to the run.
     """
     is_last = activity in (payloads.REPORT.name, payloads.RELEASE.name)
-    is_step = any(step.name == activity for step in kind.steps)
-    is_compensation = any(compensation.name == activity for compensation in kind.compensations)
+    is_step = any(step.name == activity for step in steps_of(kind))
+    is_compensation = any(compensation.name == activity for compensation in compensations_of(kind))
     follows_a_step = has_run_step and (is_step or is_compensation)
     return Priority(
         priority_key=payloads.FINISHING if is_last or follows_a_step else None,

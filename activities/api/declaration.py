@@ -1,11 +1,15 @@
-"""The declaration of a kind of order."""
+"""The declaration of a kind of order, in `activities/kinds/<kind>/kind.py`.
+
+A declaration is data, and imports no client. From it, the watcher derives its event sources, and the CLI its list of
+kinds. `activities.engine.steps` declares the functions that do the work. docs/adding-a-kind.md has an example.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from types import ModuleType
-from typing import Any, ClassVar, Protocol
+from typing import Any
 
 from activities.api.child import Child
 from activities.api.children import default_ownership_marks
@@ -13,6 +17,7 @@ from activities.api.controlplane import ControlPlane
 from activities.api.decision import Body, Write
 from activities.api.gates import GateFailure, PlaneRequirements
 from activities.api.kinds import SECRET, Kind
+from activities.api.lockout import Lockout
 from activities.api.meta import Model
 from activities.api.naming import claim_name, order_from_labels
 from activities.api.order import OrderRef, finalizer
@@ -22,19 +27,147 @@ from activities.api.references import Reference, Spec
 from activities.api.removal import ChildDeclaration, ChildLocation, Keeps
 from activities.api.requests import LiveCredential
 from activities.api.rotation import Lifetime
-from activities.api.sequence import Execute, Steps
-from activities.api.steps import (
-    AccessCutoff,
-    Compensation,
-    ConditionType,
-    Delete,
-    Lookup,
-    Removal,
-    Rotation,
-    Stage,
-    Step,
-)
 from activities.api.verdict import Outcome, Verdict
+
+# -- conditions, removal and rotation ----------------------------------------------------------------------------------
+
+
+def _always_declared(_spec: Spec) -> Outcome | None:
+    return None
+
+
+def _always_applies(_spec: Spec) -> bool:
+    return True
+
+
+@dataclass(frozen=True, eq=False)
+class OnRequest:
+    """Declares that an order has a condition only while its ControlPlane asks for it.
+
+    The condition is removed from the status by the first reconciliation that has no verdict on it.
+
+    is_requested     returns a true value if the order has the condition
+    waiting_verdict  its verdict while a gate rejects such an order
+    field            the status field that is removed with it
+    """
+
+    is_requested: Callable[[StepInput], object]
+    waiting_verdict: Verdict
+    field: str
+
+
+@dataclass(frozen=True)
+class ConditionType:
+    """Declares one condition of an order's status. `Ready` is True when all of a kind's conditions are.
+
+    metric              the label `sub_reconciler` of the steps that report on it
+    error               its reason when a step fails
+    invalid             its reason when the order's name is invalid; `error` by default
+    collision           its reason when another order has the same child prefix; `error` by default
+    undeclared          returns its outcome if the spec omits its block, such as `spec.catalog`, and otherwise None
+    applies             False if an order with this spec does not have the condition
+    on_request          set if the ControlPlane decides that, instead of the spec
+    affects_credential  False if the delivered credential works even while the condition is False
+    """
+
+    type: str
+    metric: str
+    error: str
+    invalid: str = ""
+    collision: str = ""
+    undeclared: Callable[[Spec], Outcome | None] = _always_declared
+    applies: Callable[[Spec], bool] = _always_applies
+    on_request: OnRequest | None = None
+    affects_credential: bool = True
+
+
+@dataclass(frozen=True)
+class Removal:
+    """The teardown of a deleted order. Its finalizer stays until every compensation has finished.
+
+    activity     the activity type that runs all compensations. A kind's only compensation has this name too
+    deletes      what a user loses, to complete "That deletes …" in advice
+    when_frozen  an order gets the finalizer even if the ControlPlane does not allow its namespace
+    by_name      a compensation finds something by a name derived from the child prefix, and not by the order's labels.
+                 It must leave that alone if `StepContext.has_collided`
+    """
+
+    activity: str
+    deletes: str = "its resources"
+    when_frozen: bool = False
+    by_name: bool = False
+
+
+@dataclass(frozen=True, eq=False)
+class RetentionCheck:
+    """Declares the check for a retained resource that has neither a child nor a claim."""
+
+
+@dataclass(frozen=True, eq=False)
+class AccessCutoff:
+    """Declares how `c5c3-orders revoke` revokes one type of access, for example by disabling the order's user.
+
+    purpose      for the command's preview
+    child        the kind of the children by which the lockout finds the order
+    trace_kinds  other kinds by which it finds the order, because the work goes on after those children are gone
+    runs_first   it runs before the other cutoffs of all orders
+    applies      False for a lockout that does not include it
+    by_name      it finds the access by a name derived from the child prefix, so it is skipped if another order has that
+    """
+
+    purpose: str
+    child: Kind
+    trace_kinds: tuple[Kind, ...] = ()
+    runs_first: bool = False
+    applies: Callable[[Lockout], bool] = lambda _lockout: True
+    by_name: bool = False
+
+
+def cutoffs_for(lockout: Lockout, cutoffs: Sequence[AccessCutoff]) -> list[AccessCutoff]:
+    """Returns those of a kind's cutoffs that this lockout includes."""
+    return [cutoff for cutoff in cutoffs if cutoff.applies(lockout)]
+
+
+@dataclass(frozen=True)
+class NextRotation:
+    """An order's next rotation, as far as spec and status show it.
+
+    dates       the scheduled times, as the status has them
+    requested   the spec declares a later generation than the live one
+    unfinished  clients still use a credential whose grace period is over
+    grace_ends  the end of the running grace period
+    """
+
+    dates: tuple[str | None, ...] = ()
+    requested: bool = False
+    unfinished: bool = False
+    grace_ends: str | None = None
+
+
+def read_next_rotation(generation_field: str, date_field: str, spec: Spec, status: Mapping[str, Any]) -> NextRotation:
+    """Returns the next rotation of a kind that has one credential.
+
+    generation_field  the field of both spec and status that has the generation, such as `passwordGeneration`
+    date_field        the field of the status that has the scheduled time, such as `nextPasswordRotation`
+    """
+    live = status.get(generation_field) or 0
+    declared = spec.get(generation_field, 1)
+    return NextRotation(
+        (status.get(date_field),), requested=0 < live < declared, grace_ends=status.get("previousCredentialDeleteAt")
+    )
+
+
+@dataclass(frozen=True, eq=False)
+class Rotation:
+    """Declares how a kind's credential is replaced on request, by the update `rotate` or by an annotation.
+
+    activity       the activity type that requests the next credential
+    next_rotation  for the metric of overdue rotations and the signal after a lost timer, given spec and status
+    """
+
+    activity: str
+    next_rotation: Callable[[Spec, Mapping[str, Any]], NextRotation] = lambda _spec, _status: NextRotation()
+
 
 # -- inspection --------------------------------------------------------------------------------------------------------
 # A kind's inspection finds manual changes in the external system, which the children's controller does not notice.
@@ -85,11 +218,6 @@ class Inspection:
 
 
 # -- kinds -------------------------------------------------------------------------------------------------------------
-# The declaration of a kind of order, and the registry of declarations.
-#
-# A declaration is data, in `workflows/<kind>/kind.py`. From it, the worker derives its activities, the watcher its
-# event sources, and the CLI its list of kinds. The control flow is in the kind's `workflow.py` and `teardown.py`.
-# docs/adding-a-kind.md has a complete example.
 
 
 def _default_marks(order: OrderRef, _uid: str) -> OwnershipMarks:
@@ -139,7 +267,7 @@ class Identity:
     claim: Callable[[OrderRef, ObservedOrder, ControlPlane | None], str] = lambda _ref, _order, _plane: ""
     retains_claim: bool = False
     records_plane: Callable[[Child, ControlPlane], bool] = _uses_admin_credential
-    retained: Lookup | None = None
+    retained: RetentionCheck | None = None
     referenced_ids: Callable[[Mapping[str, Any]], frozenset[str]] = lambda _status: frozenset()
     names: Callable[[OrderRef, Any], Mapping[Kind, str]] | None = None
     fixed_children: tuple[tuple[Kind, str], ...] = ()
@@ -152,13 +280,14 @@ class OrderKind:
     reasons     the module whose constants are the kind's reasons; metrics report any other as `Other`
     selects     False for an object of the kind that another operator manages
     plane       None if its orders name no ControlPlane
-    steps       every step that the workflow's `provision` may run, each listed after the steps that it follows
+    conditions  in the order in which the status lists them
     inspection  None if a resync only runs the steps
     removal     None if a deletion leaves everything as it is. The orders then get no finalizer and no teardown
     rotation    None if the kind does not have the update `rotate`
     credential  returns the current credential, given spec and status. None if the kind has nothing to rotate
     lifetime    returns when the delivered credential expires, given spec and status. None if it never does
     cutoffs     the actions that `c5c3-orders revoke` takes for an order
+    is_slow     its steps and compensations may need minutes, and extend their deadline while they make progress
     """
 
     resource: Kind
@@ -167,7 +296,7 @@ class OrderKind:
     selects: Callable[[Body], bool] = lambda _body: True
     plane: PlaneRequirements | None
     references: tuple[Reference, ...] = ()
-    steps: tuple[Step, ...]
+    conditions: tuple[ConditionType, ...]
     children: tuple[ChildDeclaration, ...] = ()
     identity: Identity = Identity()
     inspection: Inspection | None = None
@@ -176,6 +305,7 @@ class OrderKind:
     credential: Callable[[Spec, Mapping[str, Any]], LiveCredential] | None = None
     lifetime: Callable[[Spec, Mapping[str, Any]], Lifetime | None] | None = None
     cutoffs: tuple[AccessCutoff, ...] = ()
+    is_slow: bool = False
 
     def __post_init__(self) -> None:
         """Raises ValueError if the cluster of a child would be ambiguous."""
@@ -208,19 +338,6 @@ class OrderKind:
     @property
     def finalizer(self) -> str:
         return finalizer(self.name)
-
-    @property
-    def compensations(self) -> tuple[Compensation, ...]:
-        return self.removal.compensations if self.removal else ()
-
-    @property
-    def stages(self) -> tuple[Delete | Stage, ...]:
-        """Every stage that a compensation may run, with or without a collision."""
-        return tuple(stage for each in self.compensations for stage in (*each.stages, *(each.after_collision or ())))
-
-    @property
-    def conditions(self) -> tuple[ConditionType, ...]:
-        return tuple(dict.fromkeys(step.condition for step in self.steps))
 
     @property
     def condition_types(self) -> tuple[str, ...]:
@@ -304,9 +421,13 @@ class OrderKind:
 
 
 class DeclaredKinds:
-    """The declarations of several kinds, without their workflows."""
+    """The declarations of several kinds, without their workflows.
 
-    def __init__(self, *kinds: OrderKind) -> None:
+    only_in  limits a kind to some namespaces, as in `{"ControlPlane": ["my-cloud"]}`
+    """
+
+    def __init__(self, *kinds: OrderKind, only_in: Mapping[str, Collection[str]] | None = None) -> None:
+        self.only_in = only_in or {}
         self._kinds = {kind.name: kind for kind in kinds}
         self.references = tuple(reference for kind in self for reference in kind.references)
 
@@ -338,37 +459,8 @@ class DeclaredKinds:
         """Returns the kinds whose CRDs the management cluster, or a target cluster, must have."""
         return tuple(kind.resource for kind in self if kind.on_targets or not on_target)
 
-
-class KindWorkflow(Protocol):
-    """A workflow class. Besides `kind`, it has either the method `provision` or, as a teardown, `compensate`."""
-
-    kind: ClassVar[OrderKind]
-
-
-class Registry(DeclaredKinds):
-    """The kinds that this installation manages, built from their workflow classes.
-
-    only_in  limits a kind to some namespaces, as in `{"ControlPlane": ["my-cloud"]}`
-    """
-
-    def __init__(self, *workflows: type[KindWorkflow], only_in: Mapping[str, Collection[str]] | None = None) -> None:
-        super().__init__(*(workflow.kind for workflow in workflows))
-        self.workflows = workflows
-        self._only_in = only_in or {}
-        self._provision = {each.kind.name: each.provision for each in workflows if hasattr(each, "provision")}
-
-    async def run_steps(self, inputs: StepInput, execute: Execute) -> Outcome:
-        """Runs the `provision` of the order's workflow outside Temporal, with `execute` in place of activities."""
-        steps = Steps(self[inputs.ref.kind].steps, inputs, execute)
-        await self._provision[inputs.ref.kind](steps)
-        return steps.outcome
-
-    def without_kind(self, kind: Kind) -> Registry:
-        """Returns a registry that leaves this kind to another operator. Its open runs end at their next signal."""
-        return Registry(*self.workflows, only_in={**self._only_in, kind.kind: ()})
-
     def manages(self, kind: str, body: Body) -> bool:
         """True if this installation manages the object: its namespace is in scope, and its kind selects it."""
-        namespaces = self._only_in.get(kind)
+        namespaces = self.only_in.get(kind)
         in_scope = namespaces is None or body["metadata"].get("namespace") in namespaces
         return in_scope and self[kind].selects(body)

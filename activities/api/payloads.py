@@ -26,6 +26,8 @@ STEP_DEADLINE = timedelta(seconds=15)
 A write takes at most 10 seconds and so ends within START_TO_CLOSE. Two attempts therefore never write concurrently.
 """
 START_TO_CLOSE = timedelta(seconds=25)
+LONGEST_SLOW_STEP = timedelta(minutes=10)
+"""The time limit for a step of a kind that `is_slow`. It needs a heartbeat within every START_TO_CLOSE."""
 POLL_START_TO_CLOSE = timedelta(seconds=30)
 
 FINISHING = 2
@@ -156,9 +158,8 @@ class RemovalOutcome(Model):
     blockers             the verdicts that block the deletion, such as a reference from another order
     retried              a child is failing, and the order has its controller try again about once a minute
     waits_in             the name of the compensation that the deletion waits in
-    blocks_later_stages  False if the later compensations may start although something remains
-    journal              the results of finished operations, for the next compensation (`activities.engine.journal`)
-    next_stage_is_done   the first stage of the next compensation has run beside this one, and has left nothing
+    blocks_later         False if the later compensations may start although something remains
+    done                 the work that a later compensation of this reconciliation need not repeat
     """
 
     finished: bool = False
@@ -166,9 +167,8 @@ class RemovalOutcome(Model):
     blockers: tuple[Verdict, ...] = Field(default=(), alias="held")
     retried: bool = False
     waits_in: str = ""
-    blocks_later_stages: bool = Field(default=True, alias="blocks")
-    journal: dict[str, Any] = Field(default_factory=dict)
-    next_stage_is_done: bool = False
+    blocks_later: bool = Field(default=True, alias="blocks")
+    done: tuple[str, ...] = ()
     due: bool = Field(default=False, exclude=True)
     """True if a read-only check has left out a write. Such a result stays inside its activity."""
 

@@ -66,10 +66,12 @@ class ControllerPolicy:
 
     name            what messages call the controller
     outlasts_plane  it can still finish a deletion after the ControlPlane is gone
+    needs_reads     a function `implements` it, and reads the other objects that a deletion depends on
     """
 
     name: str = "its controller"
     outlasts_plane: bool = False
+    needs_reads: bool = False
 
     def pending(self, scope: RemovalScope) -> PendingRemovalWork:
         """Returns the work that the removal has to finish besides deleting the leaving children."""
@@ -180,16 +182,22 @@ class RemovalDecision:
 
     remaining            describes what the removal still waits for. The removal is complete when this is empty
     linger               a controller may finish within seconds, so a step that has just written waits for it
-    blockers             verdicts that keep the later stages from starting
-    blocks_later_stages  False if the later stages may start although something is left. The order still waits for all
-                         of it
+    blockers             verdicts that keep the later compensations from starting
+    blocks_later         False if the later compensations may start although something is left. The order still waits
+                         for all of it
+    done                 names the work that a later compensation of this reconciliation need not repeat
     """
 
     writes: tuple[Write, ...] = ()
     remaining: tuple[str, ...] = ()
     linger: bool = False
     blockers: tuple[Verdict, ...] = ()
-    blocks_later_stages: bool = True
+    blocks_later: bool = True
+    done: tuple[str, ...] = ()
+
+    @property
+    def is_pending(self) -> bool:
+        return bool(self.remaining or self.blockers)
 
 
 def decide_removal(

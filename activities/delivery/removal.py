@@ -156,7 +156,7 @@ class _PushSecretPolicy(RetryingControllerPolicy):
 
 
 EXTERNAL_SECRETS = RetryingControllerPolicy("External Secrets")
-PUSHES = _PushSecretPolicy(EXTERNAL_SECRETS.name, outlasts_plane=True)
+PUSHES = _PushSecretPolicy(EXTERNAL_SECRETS.name, outlasts_plane=True, needs_reads=True)
 BACKUPS = ChildDeclaration(PUSH_SECRET, controller=PUSHES, optional=True)
 """Declares the PushSecret that backs up a delivery (`activities.delivery.backup`)."""
 

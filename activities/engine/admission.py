@@ -20,7 +20,7 @@ from activities.api.controlplane import (
     without_namespace_lists,
 )
 from activities.api.decision import fingerprint, parse_child
-from activities.api.declaration import DeclaredKinds, OrderKind, Registry
+from activities.api.declaration import DeclaredKinds, OrderKind
 from activities.api.inherited import InheritedMetadata
 from activities.api.kinds import CONTROL_PLANE, LEASE, SECRET, Kind
 from activities.api.lockout import NAMESPACE_LABEL, Lockout, LockoutPhase, lease_name, spec_version
@@ -119,7 +119,7 @@ def with_plane_pause(admission: AdmissionResult) -> AdmissionResult:
 
 
 async def plane_of_tenant(
-    management: Cluster, kinds: Registry, raw: Object, namespace: str, cluster: str
+    management: Cluster, kinds: DeclaredKinds, raw: Object, namespace: str, cluster: str
 ) -> ControlPlane:
     """Parses the plane without the entries about other namespaces, because the history stores each step's input.
 
@@ -355,7 +355,9 @@ class OrderReadResult(NamedTuple):
 class AdmissionReader:
     """Reads orders of all kinds and clusters for the shared activities."""
 
-    def __init__(self, clusters: Clusters, kinds: Registry, cluster_names: ClusterNames, options: StepOptions) -> None:
+    def __init__(
+        self, clusters: Clusters, kinds: DeclaredKinds, cluster_names: ClusterNames, options: StepOptions
+    ) -> None:
         self._clusters = clusters
         self._kinds = kinds
         self._cluster_names = cluster_names

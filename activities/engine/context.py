@@ -6,18 +6,17 @@ import logging
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, fields
 from datetime import UTC, datetime
-from typing import Any, Protocol, Self
+from typing import Protocol, Self
 
 from activities.api.child import Child
 from activities.api.children import ChildManifests
 from activities.api.controlplane import ControlPlane
 from activities.api.decision import Decision, ObjectKey, fingerprint
-from activities.api.declaration import Inspection, OrderKind, Registry, own_claim
+from activities.api.declaration import DeclaredKinds, Inspection, OrderKind, own_claim
 from activities.api.kinds import EVENT, Kind
 from activities.api.ownership import OwnershipMarks
 from activities.api.payloads import STEP_DEADLINE, StepInput
 from activities.api.removal import ChildDeclaration, ChildLocation
-from activities.api.steps import Compensation
 from activities.api.times import rfc3339
 from activities.api.verdict import REFRESH_SECONDS, Outcome
 from activities.clients.errors import ClusterError, Conflict
@@ -29,7 +28,6 @@ from activities.engine import claims
 from activities.engine.claims import ChildPrefix
 from activities.engine.errors import ReadOnlyWrite
 from activities.engine.guard import WriteGuard
-from activities.engine.journal import Journal
 from activities.engine.projection import ControllerRetries, ControllerWaker, Fill, Projection
 from activities.engine.reader import Cache, Elsewhere, Reader
 from activities.engine.writer import Writer
@@ -109,7 +107,7 @@ class OtherKinds(Protocol):
     """Gives a step access to the other kinds. A CredentialRotation needs that to rotate the order that it names."""
 
     @property
-    def registry(self) -> Registry: ...
+    def registry(self) -> DeclaredKinds: ...
 
     async def request_rotation(self, ctx: StepContext, inputs: StepInput, generation: int) -> None:
         """Requests a new credential for the order in `inputs`, as `rotate` does. The write guard is that of `ctx`."""
@@ -123,6 +121,7 @@ class StepContext:
     guard          None if the context is `read_only`. Steps use it through `writer`
     retries        the step's projections record here whether a child is failing, and whether a write was left out
     probe_filter   hides an inspection's probes from the step. None in a removal and in the inspection itself
+    has_collided   in a teardown, whatever is named after the child prefix may belong to another order
     """
 
     kind: OrderKind
@@ -136,8 +135,8 @@ class StepContext:
     options: StepOptions = field(default_factory=StepOptions)
     retries: ControllerRetries = field(default_factory=ControllerRetries)
     probe_filter: ProbeFilter | None = None
+    has_collided: bool = False
     _responses: dict[tuple[ClusterReader, ObjectKey], Object | None] = field(default_factory=dict, repr=False)
-    _journals: dict[str, Journal] = field(default_factory=dict, repr=False)
 
     @classmethod
     def from_context(cls, ctx: StepContext) -> Self:
@@ -199,14 +198,9 @@ class StepContext:
     def plane_is_gone(self) -> bool:
         return self.kind.plane is not None and self.inputs.plane is None
 
-    @property
-    def journal_results(self) -> dict[str, Any]:
-        """The results of the operations that this compensation and the earlier ones have finished."""
-        return next((journal.results for journal in self._journals.values()), self.inputs.earlier.journal)
-
-    def runs(self, compensation: Compensation) -> bool:
-        """True if this activity of a teardown includes the compensation."""
-        return not self.inputs.compensations or compensation.name in self.inputs.compensations
+    def runs(self, compensation: str) -> bool:
+        """True if this activity of a teardown includes the compensation of this name."""
+        return not self.inputs.compensations or compensation in self.inputs.compensations
 
     def namespace_of(self, declaration: ChildDeclaration) -> str:
         """Returns the namespace of these children.
@@ -222,7 +216,7 @@ class StepContext:
     async def read_once(self, cluster: ClusterReader, kind: Kind, namespace: str, name: str) -> Object | None:
         """Reads an object, unless this activity has already read it through this method.
 
-        The steps of a read-only check share these requests, and so do the stages that one activity runs.
+        The steps of a read-only check share these requests, and so do the compensations that one activity runs.
         The result does not show later writes.
         """
         key = (cluster, ObjectKey(kind, namespace, name))
@@ -237,19 +231,6 @@ class StepContext:
     def forget_reads(self) -> None:
         """Makes `read_once` read every object again."""
         self._responses.clear()
-
-    async def read_journal(self, name: str, purpose: str) -> Journal:
-        """Loads the journal of finished operations from the Lease `name`.
-
-        The stages of a removal share one journal. The context must not be read-only.
-        """
-        if name not in self._journals:
-            meta = {"name": name, "namespace": self.inputs.order.plane_namespace, "labels": dict(self.marks.labels)}
-            lease = {"metadata": meta, "spec": {"holderIdentity": self.inputs.ref.workflow_id}}
-            journal = Journal(self.writer, self._required_guard, lease, f"{purpose} of {self.inputs.order.uid}")
-            await journal.load(self.inputs.earlier.journal)
-            self._journals[name] = journal
-        return self._journals[name]
 
     def note_skipped_write(self) -> None:
         """Makes a read-only check report that a reconciliation is due, for a write that no decision lists."""

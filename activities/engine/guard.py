@@ -2,6 +2,9 @@
 
 A worker can be suspended at any line and resume minutes later. It must not create a child after the teardown has made
 its last check.
+
+A slow step can extend its deadline. Temporal first has to confirm that no other attempt has replaced this one, and the
+order is read again. So at any time, a step's writes end within `START_TO_CLOSE` of its attempt's last sign of life.
 """
 
 from __future__ import annotations
@@ -9,7 +12,12 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable
+from datetime import timedelta
 from typing import ClassVar, NamedTuple
+
+from temporalio import activity
+from temporalio.client import AsyncActivityCancelledError
+from temporalio.service import RPCError
 
 from activities.api.concurrency import run_concurrently
 from activities.api.controlplane import ControlPlane, is_paused, parse_plane_for_namespace
@@ -22,6 +30,9 @@ from activities.clients.kube.cluster import ClusterReader, Object
 from activities.engine.claims import ChildPrefix, PrefixOwner
 from activities.engine.errors import StepExpired, StepObsolete
 from activities.engine.writer import Writer
+
+_EXTENDED_BELOW_SECONDS = 10.0
+_HEARTBEAT_TIMEOUT = timedelta(seconds=3)
 
 
 class _ExpectedOrder(NamedTuple):
@@ -46,14 +57,15 @@ class WriteGuard:
     started_at        `time.monotonic()` at the step's start; like Temporal's timeout, the deadline counts from there
     planes            the cluster that has the ControlPlane
     plane             `namespace/name` of the ControlPlane, or empty to skip reading it
+    has_read_plane    the previous activity has just read the ControlPlane, so the first call does not
+    extends_until     the last `time.monotonic()` at which `check` may extend the deadline
     check_assignment  checks the namespace assignment. A removal passes None
     restoring         the order is reconciled although it is paused, as after `revoke --undo`
     revokes           the `rotate --now` request that the step handles, if any
     prefix            the order's child prefix, if it may be unclaimed. `check` then claims it
     """
 
-    extends_deadline: ClassVar[bool] = False
-    """True for a guard whose `check` moves the deadline while the step is working."""
+    is_lockout: ClassVar[bool] = False
 
     def __init__(
         self,
@@ -68,6 +80,8 @@ class WriteGuard:
         started_at: float,
         planes: ClusterReader | None = None,
         plane: str = "",
+        has_read_plane: bool = False,
+        extends_until: float = 0.0,
         check_assignment: Callable[[ControlPlane | None], GateFailure | None] | None = None,
         restoring: bool = False,
         revokes: str = "",
@@ -80,6 +94,8 @@ class WriteGuard:
         self._verified = False
         self._planes = planes
         self._plane = plane
+        self._has_read_plane = has_read_plane
+        self._extends_until = extends_until
         self._check_assignment = check_assignment
         self._restoring = restoring
         self._started_at = started_at
@@ -116,10 +132,27 @@ class WriteGuard:
 
     async def check_order(self) -> None:
         """Like `check`, but does not claim the prefix. A step can also call it to send the reads ahead of time."""
+        now = time.monotonic()
+        if self.seconds_left < _EXTENDED_BELOW_SECONDS and await self._may_extend():
+            self._started_at = now
+            self._verified = self._has_read_plane = False
         if not self._verified:
             await run_concurrently(self._verify(), self._read_prefix_owner())
             self._verified = True
         self._check_deadline()
+
+    async def _may_extend(self) -> bool:
+        """True if the step may extend its deadline, and Temporal has accepted a heartbeat of this attempt."""
+        if time.monotonic() >= self._extends_until:
+            return False
+        # The SDK needs this heartbeat for its own timer, but sends it later and does not report the result.
+        activity.heartbeat()
+        attempt = activity.client().get_async_activity_handle(task_token=activity.info().task_token)
+        try:
+            await attempt.heartbeat(rpc_timeout=_HEARTBEAT_TIMEOUT)
+        except (RPCError, AsyncActivityCancelledError):
+            return False
+        return True
 
     def _check_deadline(self) -> None:
         if self.seconds_left <= 0:
@@ -165,7 +198,7 @@ class WriteGuard:
 
     async def _read_plane(self) -> Object | None:
         namespace, _, name = self._plane.partition("/")
-        if self._planes is None or not name:
+        if self._planes is None or not name or self._has_read_plane:
             return None
         return await self._planes.reads.after(self._started_at, CONTROL_PLANE, namespace, name)
 

@@ -14,7 +14,7 @@ from activities.api.child import Child
 from activities.api.concurrency import run_concurrently
 from activities.api.conditions import READY, is_reported_true
 from activities.api.decision import parse_child
-from activities.api.declaration import OrderKind, Registry, own_claim
+from activities.api.declaration import DeclaredKinds, OrderKind, own_claim
 from activities.api.gates import SPEC_INVALID
 from activities.api.kinds import KORC_ROLE_ASSIGNMENT, LEASE, Kind
 from activities.api.meta import Meta
@@ -116,7 +116,7 @@ _UNDO = (
 )
 
 
-async def check_deletion_blockers(ctx: StepContext, registry: Registry) -> tuple[Verdict, ...]:
+async def check_deletion_blockers(ctx: StepContext, registry: DeclaredKinds) -> tuple[Verdict, ...]:
     """Returns a False verdict if other orders still need this deleted order, and nothing if it may be removed.
 
     A step that writes waits a few seconds for sources that are being torn down, which saves a reconciliation.

@@ -13,9 +13,11 @@ from opentelemetry import metrics
 from temporalio import activity
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
+from activities.api.conditions import READY, is_reported_true
 from activities.api.decision import Decision
-from activities.api.declaration import Inspector, OrderKind, Registry
+from activities.api.declaration import ConditionType, Inspector, OrderKind, Rotation
 from activities.api.payloads import (
+    START_TO_CLOSE,
     InspectionInput,
     InspectionResult,
     PrefixState,
@@ -23,7 +25,6 @@ from activities.api.payloads import (
     RotationRequest,
     StepInput,
 )
-from activities.api.steps import AccessCutoff, ConditionType, Rotation, Stage, Step
 from activities.api.verdict import Outcome
 from activities.clients import slots
 from activities.clients.kube.clusters import Clusters
@@ -33,8 +34,8 @@ from activities.clients.telemetry import BUCKETS
 from activities.engine import teardown
 from activities.engine.context import ProbeFilter, StepContext, StepOptions
 from activities.engine.errors import StepObsolete, as_application_errors
-from activities.engine.functions import StepFunctions
 from activities.engine.guard import WriteGuard
+from activities.engine.steps import FUNCTIONS, Declaration, Registry, Step, compensations_of, steps_of
 
 # -- metrics -----------------------------------------------------------------------------------------------------------
 # Metrics for the duration and errors of steps.
@@ -101,7 +102,6 @@ class StepRunner:
         clusters: Clusters,
         openbao: OpenBao,
         registry: Registry,
-        functions: StepFunctions,
         options: StepOptions | None = None,
     ) -> None:
         self.registry = registry
@@ -109,7 +109,6 @@ class StepRunner:
         self.clusters = clusters
         self.openbao = openbao
         self.openstack = OpenStack()
-        self.functions = functions
         self.activities: dict[str, Callable[..., Any]] = {}
         for kind in registry:
             self._define_activities(kind)
@@ -126,7 +125,7 @@ class StepRunner:
         async def execute(step: Step, inputs: StepInput) -> Outcome:
             nonlocal due
             probe_filter = ProbeFilter(ctx.kind.inspection, ctx.marks)
-            decision = await self.functions[step](replace(ctx, inputs=inputs, probe_filter=probe_filter))
+            decision = await step(replace(ctx, inputs=inputs, probe_filter=probe_filter))
             if decision.writes:
                 due = True
             return probe_filter.outcome(_with_hint(decision, ctx))
@@ -136,26 +135,29 @@ class StepRunner:
 
     async def check_removal(self, inputs: StepInput) -> RemovalOutcome:
         """Runs a deleted order's removal without writing, and returns what is left."""
-        return await teardown.remove(await self._context(inputs), self.registry, self.functions)
+        return await teardown.remove(await self._context(inputs), self.registry)
 
     async def has_retained_resource(self, inputs: StepInput) -> bool:
         """True if the kind's `Identity.retained` finds a resource for the order."""
-        lookup = self.registry[inputs.ref.kind].identity.retained
-        return lookup is not None and await self.functions[lookup](await self._context(inputs))
+        check = self.registry[inputs.ref.kind].identity.retained
+        return check is not None and bool(await FUNCTIONS[check](await self._context(inputs)))
 
     async def request_rotation(self, ctx: StepContext, inputs: StepInput, generation: int) -> None:
         """Requests a rotation of the order in `inputs`, under the write guard of another order's step."""
         kind = self.registry[inputs.ref.kind]
         if kind.rotation is None:
             raise ValueError(f"{kind.name} declares no rotation")
-        await self.functions[kind.rotation](replace(ctx, kind=kind, inputs=inputs), generation)
+        await FUNCTIONS[kind.rotation](replace(ctx, kind=kind, inputs=inputs), generation)
 
     def _define_activities(self, kind: OrderKind) -> None:
-        for declaration in (*kind.steps, *kind.stages, kind.rotation, *kind.cutoffs):
-            if isinstance(declaration, Step | Stage | Rotation | AccessCutoff) and declaration not in self.functions:
-                raise ValueError(f"{kind.name}: no function in activities/registry.py implements {declaration}")
-        defined: dict[str, Callable[..., Any]] = {step.name: self._step_activity(step) for step in kind.steps}
-        defined |= {compensation.name: self._removal_activity() for compensation in kind.compensations}
+        needed: list[Declaration | None] = [kind.rotation, kind.identity.retained, *kind.cutoffs]
+        needed += [child.controller for child in kind.children if kind.removal and child.controller.needs_reads]
+        needed += [kind.inspection.inspector] if kind.inspection else []
+        for declaration in filter(None, needed):
+            if declaration not in FUNCTIONS:
+                raise ValueError(f"{kind.name}: no imported function implements {declaration}")
+        defined: dict[str, Callable[..., Any]] = {step.name: self._step_activity(step) for step in steps_of(kind)}
+        defined |= {compensation.name: self._removal_activity() for compensation in compensations_of(kind)}
         if kind.removal:
             defined[kind.removal.activity] = self._removal_activity()
         if kind.rotation:
@@ -170,7 +172,7 @@ class StepRunner:
             with as_application_errors(), instrument(step.condition):
                 ctx = await self._writing(inputs)
                 probe_filter = ProbeFilter(ctx.kind.inspection, ctx.marks)
-                decision = await self.functions[step](replace(ctx, probe_filter=probe_filter))
+                decision = await step(replace(ctx, probe_filter=probe_filter))
                 if ctx.guard is not None and not decision.verdict.status:
                     # The obstacle may be a child that an order with the same prefix has just created.
                     await ctx.guard.check_prefix_not_lost()
@@ -181,7 +183,8 @@ class StepRunner:
     def _inspection_activity(self, inspector: Inspector) -> Callable[[InspectionInput], Awaitable[InspectionResult]]:
         async def inspect(request: InspectionInput) -> InspectionResult:
             with as_application_errors():
-                return await self.functions[inspector](await self._writing(request.inputs), request)
+                result: InspectionResult = await FUNCTIONS[inspector](await self._writing(request.inputs), request)
+                return result
 
         return inspect
 
@@ -190,14 +193,14 @@ class StepRunner:
             with as_application_errors():
                 if inputs.order.paused:
                     return RemovalOutcome(remaining=(inputs.order.paused,))
-                return await teardown.remove(await self._writing(inputs, deleting=True), self.registry, self.functions)
+                return await teardown.remove(await self._writing(inputs, deleting=True), self.registry)
 
         return remove
 
     def _rotation_activity(self, rotation: Rotation) -> Callable[[RotationRequest], Awaitable[None]]:
         async def rotate(request: RotationRequest) -> None:
             with as_application_errors():
-                await self.functions[rotation](await self._writing(request.inputs), request.generation)
+                await FUNCTIONS[rotation](await self._writing(request.inputs), request.generation)
 
         return rotate
 
@@ -217,12 +220,11 @@ class StepRunner:
             return ctx
         # The write guard reads the ControlPlane again before the first write, unless the `examine`
         # activity has just read it.
-        just_examined = deleting and activity.info().attempt == 1 and ctx.runs(ctx.kind.compensations[0])
-        rereads_plane = inputs.plane is not None and not just_examined
+        just_examined = deleting and activity.info().attempt == 1 and teardown.is_first_activity(ctx)
         plane_key = inputs.order.plane_key
         consent = None
         # A teardown does not check the namespace assignment, because a frozen order can still be deleted.
-        if rereads_plane and not deleting:
+        if inputs.plane is not None and not deleting:
             consent = partial(ctx.kind.check_assignment, inputs.ref, plane_key)
         # A removal claims the prefix itself, because it has to go on if another order has it.
         must_claim = not deleting and inputs.order.prefix is not PrefixState.OWN
@@ -236,13 +238,26 @@ class StepRunner:
             generation=inputs.order.generation,
             started_at=started_at,
             planes=ctx.management,
-            plane=plane_key if rereads_plane else "",
+            plane=plane_key if inputs.plane is not None else "",
+            has_read_plane=just_examined,
+            extends_until=_latest_extension(ctx, started_at),
             check_assignment=consent,
             restoring=inputs.order.restoring,
             revokes=inputs.order.replaces if inputs.order.revokes else "",
             prefix=ctx.prefix if must_claim else None,
         )
         return replace(ctx, guard=guard)
+
+
+def _latest_extension(ctx: StepContext, started_at: float) -> float:
+    """Returns the last `time.monotonic()` at which the step may extend its deadline, or 0 if it never may."""
+    # A Ready order's step ends in time, so that the status can report the work. Without the ControlPlane, no later
+    # reconciliation would continue it.
+    is_ready = is_reported_true(ctx.inputs.order.status, READY) and not ctx.plane_is_gone
+    if not ctx.kind.is_slow or is_ready:
+        return 0.0
+    time_limit = activity.info().start_to_close_timeout or START_TO_CLOSE
+    return started_at + (time_limit - START_TO_CLOSE).total_seconds()
 
 
 def _with_hint(decision: Decision, ctx: StepContext) -> Decision:

@@ -7,11 +7,10 @@ from collections.abc import Callable, Iterator
 from activities.api import kinds
 from activities.api.child import Child
 from activities.api.controlplane import ControlPlane
-from activities.api.declaration import Claims, Inspection, Inspector
+from activities.api.declaration import AccessCutoff, Claims, ConditionType, Inspection, Inspector
 from activities.api.gates import Location, PlaneRequirements, check_admin_credential
 from activities.api.kinds import KORC_ENDPOINT, KORC_SERVICE
 from activities.api.removal import ChildDeclaration
-from activities.api.steps import AccessCutoff, ConditionType
 from activities.keystone import findings, resync
 from activities.keystone.membership import KEEPS_PASSWORD
 from activities.keystone.messages import describe_unstorable

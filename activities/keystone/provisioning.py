@@ -12,7 +12,6 @@ from activities.api.naming import LONGEST_PROJECT_NAME, keystone_name_key
 from activities.api.order import OrderRef
 from activities.api.ownership import includes
 from activities.keystone import adoption, ids, korc, legacy, probing, updates
-from activities.keystone import child as waking
 from activities.keystone.child import (
     awaits_deletion,
     check_writable,
@@ -22,6 +21,7 @@ from activities.keystone.child import (
     retry_terminal_error,
     set_deletion_policy,
     state_of,
+    wake_up_needing_drift_check,
 )
 from activities.keystone.probing import ManagedResource
 
@@ -398,7 +398,7 @@ def _next_attempt(resource: ManagedResource, child: Child, observed: Observed) -
 def _state_from_korc_status(resource: ManagedResource, child: Child, desired: Body, observed: Observed) -> ChildState:
     """Returns the state that K-ORC reports, and wakes K-ORC if it is backing off after failed attempts."""
     reported = state_of(child, is_ready=_is_ready(resource, child, desired))
-    wake_up = waking.wake_up_needing_drift_check(child, observed)
+    wake_up = wake_up_needing_drift_check(child, observed)
     if reported.ready or not wake_up:
         return updates.with_probe_deletion(resource, observed, reported)
     return _check_safe_to_wake_korc(resource, child, desired, observed, failure=reported) or replace(

@@ -1,4 +1,6 @@
-"""The kinds of `workflows.registry` without their workflows, so that the CLI need not import the Temporal SDK."""
+"""The declarations of all kinds. The watcher and the CLI need no more than these."""
+
+from collections.abc import Collection
 
 from activities.api.declaration import DeclaredKinds
 from activities.kinds.controlplane import kind as controlplane
@@ -24,3 +26,15 @@ ORDER_KINDS = DeclaredKinds(
     credentialrotation.KIND,
 )
 ALL_KINDS = DeclaredKinds(*ORDER_KINDS, controlplane.KIND)
+
+
+def served_kinds(plane_namespaces: Collection[str] | None, *, rotations: bool) -> DeclaredKinds:
+    """Returns the kinds for an installation's settings.
+
+    plane_namespaces  the namespaces whose ControlPlanes are managed. With None, the result lacks that kind
+    rotations         False leaves CredentialRotations to CobaltCore. Their open runs end at their next signal
+    """
+    only_in: dict[str, Collection[str]] = {} if rotations else {credentialrotation.KIND.name: ()}
+    if plane_namespaces is None:
+        return DeclaredKinds(*ORDER_KINDS, only_in=only_in)
+    return DeclaredKinds(*ALL_KINDS, only_in={**only_in, controlplane.KIND.name: plane_namespaces})

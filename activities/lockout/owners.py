@@ -8,11 +8,10 @@ from typing import NamedTuple
 
 from activities.api import owners
 from activities.api.concurrency import run_concurrently
-from activities.api.declaration import OrderKind
+from activities.api.declaration import OrderKind, cutoffs_for
 from activities.api.kinds import LEASE, Kind
 from activities.api.lockout import Lockout
 from activities.api.order import OrderRef
-from activities.api.steps import cutoffs_for
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import ClusterReader, Object
 

@@ -18,7 +18,7 @@ from temporalio.exceptions import ApplicationError
 from activities.api import gates
 from activities.api.concurrency import run_concurrently
 from activities.api.controlplane import ADMIN_CREDENTIAL_READY, PAUSED, ControlPlane, is_paused
-from activities.api.declaration import OrderKind, Registry
+from activities.api.declaration import AccessCutoff, OrderKind, cutoffs_for
 from activities.api.kinds import CONTROL_PLANE, LEASE, Kind
 from activities.api.lockout import (
     INTACT,
@@ -34,7 +34,7 @@ from activities.api.lockout import (
 from activities.api.meta import Meta, find_condition, parse_conditions
 from activities.api.order import OrderRef, plane_of
 from activities.api.payloads import ObservedOrder, StepInput
-from activities.api.steps import AccessCutoff, cutoffs_for
+from activities.api.removal import LockoutProgress
 from activities.clients.errors import ClusterError, Conflict, NamespaceGone, NotServed, OpenBaoError, StepError
 from activities.clients.kube.cluster import Cluster, ClusterReader, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
@@ -46,6 +46,7 @@ from activities.engine.guard import WriteGuard
 from activities.engine.projection import Fill, Projection
 from activities.engine.runner import StepRunner
 from activities.engine.status import used_status
+from activities.engine.steps import FUNCTIONS, Registry
 from activities.keystone.membership import granted_assignments
 from activities.lockout import contract, decide
 from activities.lockout.contract import LeaseRef, NextPass
@@ -63,7 +64,6 @@ _log = logging.getLogger(__name__)
 # the lockout's workflow repeats it until nothing is pending.
 
 _AT_A_TIME = 8
-_EXTENDED_BELOW_SECONDS = 10.0
 
 
 class LockoutPassRunner:
@@ -114,7 +114,7 @@ class LockoutPassRunner:
             ctx = self._context(order, lockout, planes)
             if cutoff.by_name and (await ctx.prefix.read_owner()).rival:
                 return []
-            progress = await self._runner.functions[cutoff](ctx, lockout)
+            progress: LockoutProgress = await FUNCTIONS[cutoff](ctx, lockout)
         except (Conflict, StepExpired):
             return [AccessEntry(order=named, what=cutoff.purpose, message="This step will be retried.")]
         except (ClusterError, OpenBaoError, ChangedBack, ApplicationError) as error:
@@ -173,19 +173,18 @@ class _LockoutGuard(WriteGuard):
     is working. A deadline that has passed is never extended, because the worker may have been suspended.
     """
 
-    extends_deadline = True
+    is_lockout = True
 
     def __init__(self, management: ClusterReader, lockout: Lockout) -> None:
         ref = OrderRef(kind=LEASE.kind, cluster="", namespace=lockout.plane_namespace, name=lockout.name)
         super().__init__(management, LEASE, ref, lockout.uid, deleting=False, started_at=time.monotonic())
         self._lockout = lockout
 
-    async def check(self) -> None:
-        if 0 < self.seconds_left < _EXTENDED_BELOW_SECONDS:
-            self._started_at = time.monotonic()
-            self._verified = False
-            activity.heartbeat()
-        await super().check()
+    async def _may_extend(self) -> bool:
+        if self.seconds_left <= 0:
+            return False
+        activity.heartbeat()
+        return True
 
     async def _verify(self) -> None:
         lease = await self._order_cluster.reads.after(self._started_at, LEASE, self._ref.namespace, self._ref.name)

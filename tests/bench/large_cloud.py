@@ -33,7 +33,7 @@ from deploy.local import stack as stacks
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb
 from tests.bench.desk import PATIENCE, eventually
-from workflows.registry import REGISTRY
+from tests.support.registry import REGISTRY
 
 NAMESPACE = "team-a"
 _GROUPS = 50

@@ -21,7 +21,7 @@ from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
 from activities.kinds.mariadbdatabase.manifests import schema_label
 from deploy.local.part import Stack
-from workflows.registry import REGISTRY
+from tests.support.registry import REGISTRY
 
 
 def ref_of(order: Object) -> OrderRef:

@@ -71,7 +71,9 @@ async def _cold_start(site: Site, size: int, checks: int | None) -> AsyncIterato
     """The worst case: new copies have no workflow yet, and the watcher's checkpoint lacks them."""
     changed = (*site.copies[SECOND][-2:], f"zz{size}")  # the last orders in a list
     waits = await _change(site, *changed)
-    waits["watcher ready"] = partial(site.start, "watcher", "tests.scale.watcher" if checks else "")
+    # With thousands of orders, daily resyncs would count as writes and reconciliations that nothing has caused.
+    module = "tests.scale.watcher" if checks else ""
+    waits["watcher ready"] = partial(site.start, "watcher", module, C5C3_RESYNC_SECONDS="0")
     mark, began, before = site.mark(), time.monotonic(), cpu_seconds(site.stack, {})
     times = await asyncio.gather(*(_seconds(wait(), began) for wait in waits.values()))
     for what, seconds in zip(waits, times, strict=True):

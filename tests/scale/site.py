@@ -38,7 +38,7 @@ from tests.support.audit import OPERATOR, Audit, Request
 from tests.support.fakes.conditions import set_ready
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.kinds import KINDS
-from workflows.registry import REGISTRY
+from tests.support.registry import REGISTRY
 
 PLANES = {"openstack": "team-a", "openstack-ext": "team-b"}
 """Each plane's namespace, and the namespace of its orders."""

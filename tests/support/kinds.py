@@ -1,7 +1,7 @@
 """The kinds that the product's orders create or read, by the name under which tests list them."""
 
 from activities.api.kinds import BROKER_USER, CERTIFICATE, KORC_REGION, LEASE, MARIADB, SERVICE_ACCOUNT
-from workflows.registry import REGISTRY
+from tests.support.registry import REGISTRY
 
 KINDS = {
     "BrokerUser" if kind == BROKER_USER else kind.kind: kind

@@ -21,7 +21,7 @@ EXPECTED = {
     "KeystoneApplicationCredential": Requests(46, 24, 47),
     "KeystoneService": Requests(75, 24, 47),
     "KeystoneCatalogEntry": Requests(45, 8, 21),
-    "MariaDBDatabase": Requests(48, 14, 64),
+    "MariaDBDatabase": Requests(48, 14, 61),
     "RabbitMQVhost": Requests(45, 20, 43),
 }
 TEAM_UNTIL_READY = 154

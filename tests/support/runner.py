@@ -13,9 +13,8 @@ from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
 from activities.engine.context import StepOptions
 from activities.engine.runner import CheckResult, StepRunner
-from activities.registry import FUNCTIONS
 from tests.support import read_only
-from workflows.registry import REGISTRY, with_planes
+from tests.support.registry import REGISTRY, with_planes
 
 _Step = Callable[[StepInput], Coroutine[Any, Any, Outcome]]
 _Removal = Callable[[StepInput], Coroutine[Any, Any, RemovalOutcome]]
@@ -37,7 +36,7 @@ class Runner(StepRunner):
     def __init__(self, clusters: Clusters, openbao: OpenBao | None = None, planes: str = "", **options: Any) -> None:
         """`planes` is the namespace whose planes are served."""
         registry = with_planes([planes]) if planes else REGISTRY
-        super().__init__(clusters, openbao or OpenBao(), registry, FUNCTIONS, StepOptions(**options))
+        super().__init__(clusters, openbao or OpenBao(), registry, StepOptions(**options))
         vars(self).update(self.activities)
 
     @override
@@ -56,5 +55,5 @@ class Runner(StepRunner):
         return {name: value for name, value in vars(self).items() if name not in omitted}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        super().__init__(state["clusters"], state["openbao"], state["registry"], FUNCTIONS, state["options"])
+        super().__init__(state["clusters"], state["openbao"], state["registry"], state["options"])
         vars(self).update(state | self.activities)

@@ -25,9 +25,9 @@ from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.korc import INSTALLED as KORC_KINDS
 from tests.support.fakes.korc import FakeKorc
 from tests.support.hooks import Call, Meddled
+from tests.support.registry import REGISTRY
 from tests.support.services import Registered
 from tests.support.world import TARGET, World, run
-from workflows.registry import REGISTRY
 
 USER, PROJECT, SERVICE = "KeystoneUser", "KeystoneProject", "KeystoneService"
 ROLE, CREDENTIAL = "KeystoneRoleAssignment", "KeystoneApplicationCredential"

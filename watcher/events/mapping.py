@@ -8,7 +8,7 @@ from functools import partial
 
 from activities.api import kinds
 from activities.api.controlplane import parse_plane_without_entries
-from activities.api.declaration import OrderKind, Registry
+from activities.api.declaration import DeclaredKinds, OrderKind
 from activities.api.gates import AwaitedDependency
 from activities.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, KORC_GROUP, SECRET, SECRET_STORE, STORE_KINDS, Kind
 from activities.api.naming import order_from_labels
@@ -262,7 +262,7 @@ def filter_by_kinds(names: Collection[str], lookup: Lookup) -> Lookup:
     return lambda cluster, body, index: (ref for ref in lookup(cluster, body, index) if ref.kind in names)
 
 
-def references_of(body: Object, registry: Registry) -> frozenset[Dependency]:
+def references_of(body: Object, registry: DeclaredKinds) -> frozenset[Dependency]:
     """Returns the objects that a ControlPlane names and its orders depend on: its store, Secrets and servers."""
     plane = parse_plane_without_entries(body)
     named: set[Dependency] = set()
@@ -276,7 +276,7 @@ def references_of(body: Object, registry: Registry) -> frozenset[Dependency]:
     return frozenset(named)
 
 
-def nested_secrets(dependency: Dependency, body: Object, registry: Registry) -> frozenset[Dependency]:
+def nested_secrets(dependency: Dependency, body: Object, registry: DeclaredKinds) -> frozenset[Dependency]:
     """Returns the Secrets that the spec of a server, such as a MariaDB, names in its own namespace."""
     resource, cluster, namespace, _ = dependency
     readers = [
@@ -341,7 +341,7 @@ _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]
 """Overrides by kind of child: a function that returns the fields that count as a change, and a health check."""
 
 
-def sources_of(registry: Registry) -> tuple[EventSource, ...]:
+def sources_of(registry: DeclaredKinds) -> tuple[EventSource, ...]:
     """Returns one source for each watched kind: orders, ControlPlanes, their dependencies, and children."""
     return (
         *(_order_source(registry, kind) for kind in registry),
@@ -363,7 +363,7 @@ def sources_of(registry: Registry) -> tuple[EventSource, ...]:
     )
 
 
-def _order_source(registry: Registry, kind: OrderKind) -> EventSource:
+def _order_source(registry: DeclaredKinds, kind: OrderKind) -> EventSource:
     names = by_own_name(kind.resource, partial(registry.manages, kind.name))
     keeps = partial(_keep_predicate, kind)
     return EventSource(
@@ -376,7 +376,7 @@ def _order_source(registry: Registry, kind: OrderKind) -> EventSource:
     )
 
 
-def _server_source(registry: Registry, resource: Kind) -> EventSource:
+def _server_source(registry: DeclaredKinds, resource: Kind) -> EventSource:
     following = [kind.name for kind in registry if kind.plane and resource in kind.plane.follows]
     lookup = filter_by_kinds(following, by_reference(resource))
     return EventSource(
@@ -401,7 +401,7 @@ def _keep_predicate(kind: OrderKind, ref: OrderRef, body: Object) -> Keeps | Non
     return lambda name: declared(name) or not (name.startswith(prefix) or name in others)
 
 
-def _child_source(registry: Registry, resource: Kind) -> EventSource:
+def _child_source(registry: DeclaredKinds, resource: Kind) -> EventSource:
     declared = [
         (kind, declaration) for kind in registry for declaration in kind.children if declaration.resource == resource
     ]

@@ -12,7 +12,7 @@ from typing import Any
 from activities.api import gates
 from activities.api.controlplane import ControlPlane, matching_entry_names, parse_plane, with_namespace_lists
 from activities.api.decision import parse_child
-from activities.api.declaration import OrderKind, Registry
+from activities.api.declaration import DeclaredKinds, OrderKind
 from activities.api.gates import check_admin_credential
 from activities.api.kinds import CONTROL_PLANE, KORC_ROLE, SECRET_STORE, STORE_KINDS, Kind
 from activities.api.openbao import MISSING_STORES, TENANT_STORE
@@ -122,7 +122,7 @@ class Dependencies:
 class PlaneViews:
     """Computes, for one version of a plane, a digest of the part that each order reads: the order's *view*."""
 
-    def __init__(self, body: Object, registry: Registry) -> None:
+    def __init__(self, body: Object, registry: DeclaredKinds) -> None:
         whole = parse_plane(body).lean()
         self.plane = plane = with_namespace_lists(whole, (), ())
         self._registry = registry
@@ -238,7 +238,7 @@ def _shared_spec_digest(plane: ControlPlane, kind: OrderKind, login: str, *, rem
 class PlaneHealth:
     """Tracks unserved ControlPlanes, unanswered probes and failing stores. `planes` are the indexed ControlPlanes."""
 
-    def __init__(self, registry: Registry, planes: Mapping[Plane, PlaneViews]) -> None:
+    def __init__(self, registry: DeclaredKinds, planes: Mapping[Plane, PlaneViews]) -> None:
         self._registry = registry
         self._planes = planes
         self._served: set[Plane] = set()

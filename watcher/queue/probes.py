@@ -142,7 +142,7 @@ def _is_openbao_healthy(server: str, tls_data: Mapping[str, bytes]) -> bool:
 
     until = time.monotonic() + _REQUEST_SECONDS
     connection = OpenBaoConnection(
-        OpenBaoAddress(server=server), build_tls_context(tls_data), "no login", _REQUEST_SECONDS, until
+        OpenBaoAddress(server=server), build_tls_context(tls_data), "no login", _REQUEST_SECONDS, lambda: until
     )
     try:
         connection.request("GET", "sys/health")

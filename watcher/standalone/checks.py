@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 
-from activities.api.declaration import Registry
+from activities.api.declaration import DeclaredKinds
 from activities.api.gates import install_command
 from activities.api.kinds import CONTROL_PLANE, KORC_ROLE_ASSIGNMENT, LEASE, NAMESPACE, STORE_KINDS
 from activities.clients.errors import ClusterError, NotServed
@@ -33,7 +33,7 @@ _log = logging.getLogger("run")
 
 
 async def check_prepared(
-    cluster: Cluster, settings: WorkerSettings, registry: Registry, cluster_options: Sequence[str]
+    cluster: Cluster, settings: WorkerSettings, registry: DeclaredKinds, cluster_options: Sequence[str]
 ) -> None:
     """Raises CannotStart if our namespace or a CRD is missing. The message has the command that creates them."""
     await _wait_for_cluster(cluster, settings.operator_namespace)
@@ -42,7 +42,7 @@ async def check_prepared(
 
 
 async def _check_namespace_and_crds(
-    cluster: Cluster, settings: WorkerSettings, registry: Registry, cluster_options: Sequence[str]
+    cluster: Cluster, settings: WorkerSettings, registry: DeclaredKinds, cluster_options: Sequence[str]
 ) -> None:
     namespace = settings.operator_namespace
     missing = []

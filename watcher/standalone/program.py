@@ -18,10 +18,11 @@ from typing import Any, NoReturn
 import uvloop
 from temporalio.service import RPCError
 
-from activities.api.declaration import Registry
+from activities.api.declaration import DeclaredKinds
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Clusters
+from activities.kinds.registry import served_kinds
 from watcher import checks as watcher_checks
 from watcher import metrics
 from watcher import program as watcher
@@ -47,7 +48,7 @@ from worker.runtime import release, start, temporal
 from worker.runtime.installation import RUN, Installation
 from worker.runtime.startup import CannotStart, StopRequested, in_pod, on_stop_signal, run_or_cancel_on_stop
 from worker.runtime.telemetry import providers
-from workflows.registry import served_kinds
+from workflows.registry import with_workflows
 
 _log = logging.getLogger("run")
 
@@ -170,7 +171,7 @@ class _StandaloneProcess:
         return leader
 
     async def _run_watcher(
-        self, cluster: Cluster, signaller: TemporalSignaller, registry: Registry, temporal_id: str
+        self, cluster: Cluster, signaller: TemporalSignaller, registry: DeclaredKinds, temporal_id: str
     ) -> str:
         await watcher.lead(cluster, signaller, self._settings, registry, self._watcher_health, temporal_id)
         return "the watcher exited"
@@ -178,7 +179,7 @@ class _StandaloneProcess:
     async def _run_worker(self, clusters: Clusters) -> None:
         """Runs the worker until a requested stop."""
         try:
-            registry = self._registry(planes=True)
+            registry = with_workflows(self._registry(planes=True))
             await worker.serve(self._settings, registry, self._telemetry, clusters, self._worker_readiness, self._stop)
         except StopRequested:
             _log.info("stop requested during startup")
@@ -249,7 +250,7 @@ class _StandaloneProcess:
         file = self._options.kubeconfig or self._settings.kubeconfig
         return await kubeconfig.connect(file, self._options.context, person=False)
 
-    def _registry(self, *, planes: bool) -> Registry:
+    def _registry(self, *, planes: bool) -> DeclaredKinds:
         """Returns the kinds to serve. ControlPlane is among them if `planes` is True.
 
         The worker always passes True, so that it can end the run of a plane that is no longer served.

@@ -25,7 +25,7 @@ T = TypeVar("T")
 _FUNCTIONS = {
     "list": "listing.listing:run",
     "get": "listing.listing:run",
-    "names": "cluster.lookup:names",
+    "names": "cluster.orders:names",
     "explain": "explain.printing:run",
     "describe": "explain.printing:run",
     "wait": "waiting.wait:run",

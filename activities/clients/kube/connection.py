@@ -21,9 +21,13 @@ from activities.api.kinds import CONTROL_PLANE, Kind
 from activities.clients import slots
 from activities.clients.errors import ClusterError, ClusterOutage, ImplausibleResponse, ListTooLarge, Overloaded
 from activities.clients.kube import bodies
-from activities.clients.kube import transport as responses
 from activities.clients.kube.bodies import MIB, Bodies, Implausible, TooLarge
-from activities.clients.kube.transport import Transport
+from activities.clients.kube.transport import (
+    Transport,
+    error_from_event,
+    error_from_response,
+    unreadable_response_error,
+)
 
 _log = logging.getLogger(__name__)
 
@@ -287,9 +291,9 @@ class Connection:
             f"the API server{self.cluster_description} rejected the credentials" if status == 401 else ""
         )
         if status >= 400:
-            raise responses.error_from_response(context, status, result)
+            raise error_from_response(context, status, result)
         if result is None:
-            raise responses.unreadable_response_error(context, status)
+            raise unreadable_response_error(context, status)
         return result
 
     async def stream(self, request: Request, seconds: float, idle_timeout: float) -> AsyncGenerator[dict[str, Any]]:
@@ -304,9 +308,7 @@ class Connection:
             async with await self._send(request, idle_timeout=idle_timeout) as response:
                 if response.status >= 400:
                     async with asyncio.timeout(REQUEST_SECONDS):
-                        refusal = responses.error_from_response(
-                            context, response.status, await self._read(request, response)
-                        )
+                        refusal = error_from_response(context, response.status, await self._read(request, response))
                     self._pauses.record(kind, refusal, response.headers.get("Retry-After", ""))
                     raise refusal
                 async with aclosing(self.bodies.lines(response.content, seconds + idle_timeout)) as lines:
@@ -346,7 +348,7 @@ class Connection:
                 raise Implausible("a line of the watch is not an event")
             _drop_padding(request.kind, body, len(line))
         if type_ == "ERROR":
-            error, pause = responses.error_from_event(request.context, body)
+            error, pause = error_from_event(request.context, body)
             self._pauses.record(request.kind, error, pause)
             raise error
         return {"type": type_, "object": body}
@@ -363,7 +365,7 @@ class Connection:
             pause = response.headers.get("Retry-After")
             if pause is None:
                 return status, body
-            paused = self._pauses.record(request.kind, responses.error_from_response("", status, body), pause)
+            paused = self._pauses.record(request.kind, error_from_response("", status, body), pause)
             if not (paused and status == 429):
                 return status, body
 

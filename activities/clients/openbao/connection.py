@@ -9,7 +9,7 @@ import logging
 import re
 import ssl
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -152,7 +152,7 @@ class OpenBaoConnection:
     """Sends requests to OpenBao with one token. Its methods block, and only one thread may use it at a time."""
 
     def __init__(
-        self, address: OpenBaoAddress, context: ssl.SSLContext, jwt: str, seconds: float, until: float
+        self, address: OpenBaoAddress, context: ssl.SSLContext, jwt: str, seconds: float, until: Callable[[], float]
     ) -> None:
         if not address.server.startswith("https://"):
             raise OpenBaoError(f"OpenBao URL {address.server!r} in the secret store must use https://", transient=False)
@@ -240,7 +240,7 @@ class OpenBaoConnection:
         """Returns status and body. Follows one redirect from a standby node to the active node."""
         self._adapter.namespace = self._namespace_of(path) or None
         for _ in range(2):
-            left = min(seconds, self._until - time.monotonic())
+            left = min(seconds, self._until() - time.monotonic())
             if left <= 0:
                 raise OpenBaoError(f"timed out before sending {method} {path} to OpenBao")
             until = time.monotonic() + left
@@ -264,7 +264,8 @@ class OpenBaoConnection:
         """Revokes the token. A failure is only logged, because the token expires within minutes."""
         try:
             if self._adapter.token:
-                self._until = max(self._until, time.monotonic() + _CONNECT_SECONDS)
+                until = max(self._until(), time.monotonic() + _CONNECT_SECONDS)
+                self._until = lambda: until
                 self.request("POST", "auth/token/revoke-self", {})
         except OpenBaoError as error:
             _log.warning("the OpenBao token could not be revoked: %s", error)

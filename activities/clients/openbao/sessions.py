@@ -47,12 +47,16 @@ class OpenBao:
 
     @asynccontextmanager
     async def session(
-        self, address: OpenBaoAddress, tls_data: Mapping[str, bytes], until: float, seconds: float | None = None
+        self,
+        address: OpenBaoAddress,
+        tls_data: Mapping[str, bytes],
+        until: Callable[[], float],
+        seconds: float | None = None,
     ) -> AsyncIterator[SessionReader]:
         """Opens a logged-in session.
 
         tls_data  the data of a TLS Secret
-        until     the monotonic deadline of all requests
+        until     returns the monotonic deadline of all requests
         seconds   a shorter time limit for each request
         """
         limit = min(seconds or self._seconds, self._seconds)
@@ -72,7 +76,7 @@ class OpenBao:
                 await asyncio.shield(slots.in_thread(self._pool, connection.close))
 
     def _open(
-        self, address: OpenBaoAddress, tls_data: Mapping[str, bytes], until: float, seconds: float
+        self, address: OpenBaoAddress, tls_data: Mapping[str, bytes], until: Callable[[], float], seconds: float
     ) -> OpenBaoConnection:
         # Import this module only when it is needed, because it loads hvac, which is slow to import.
         from activities.clients.openbao.connection import OpenBaoConnection, build_tls_context

@@ -30,8 +30,8 @@ from activities.delivery.removal import (
     unblock_store_deletion,
 )
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
 from activities.engine.projection import Projection
+from activities.engine.steps import implements
 
 
 async def store_fault(ctx: StepContext, namespace: str) -> str:

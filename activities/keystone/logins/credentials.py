@@ -15,10 +15,10 @@ from activities.api.rotation import CredentialStatus
 from activities.api.times import earliest_future_time
 from activities.api.verdict import REFRESH_SECONDS, not_ready
 from activities.delivery.overlap import CREDENTIAL, VALUE
-from activities.keystone import findings as record
 from activities.keystone import korc
 from activities.keystone.child import blocked_decision, decide_child, switch_credentials_ref
 from activities.keystone.declared import CREDENTIALS, PROJECTS, SECRETS, USERS
+from activities.keystone.findings import request_inspection, withdraw_request
 from activities.keystone.logins import condition, legacy, restriction_imports
 from activities.keystone.logins.condition import ConditionReasons
 from activities.keystone.logins.generations import (
@@ -51,7 +51,7 @@ def request_checks(generations: Generations) -> tuple[Write, ...]:
     writes = _request_check_of_live(generations)
     for generation, child in generations.credentials.items():
         if generation < generations.live and not child.deleting:
-            writes += record.withdraw_request(child)
+            writes += withdraw_request(child)
     return writes
 
 
@@ -71,7 +71,7 @@ def _request_check_of_live(generations: Generations) -> tuple[Write, ...]:
         return ()
     # Request the check before recording the roles, so that an interruption cannot lose it.
     has_only_new_roles = (current ^ seen) <= terms.roles
-    request = () if has_only_new_roles else record.request_inspection(live)
+    request = () if has_only_new_roles else request_inspection(live)
     return (*request, annotate(reference_to(live), SEEN_ROLES, ",".join(sorted(current))))
 
 

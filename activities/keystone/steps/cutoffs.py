@@ -17,7 +17,7 @@ from activities.api.lockout import Lockout
 from activities.api.removal import LockoutProgress, nothing_to_do
 from activities.delivery.steps.secrets import with_password
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
+from activities.engine.steps import implements
 from activities.keystone import cutoffs, declared
 from activities.keystone.cutoffs import decide_endpoints, decide_project, decide_user
 from activities.keystone.lookup import proof_kind

@@ -4,30 +4,35 @@ from __future__ import annotations
 
 import logging
 import re
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
 from functools import partial
+from typing import Any
 
 from activities.api.concurrency import run_concurrently
 from activities.api.decision import parse_child
 from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, KORC_USER, LEASE
 from activities.api.naming import CLAIMS, claim_name, keystone_name_key
-from activities.api.removal import RemovalDecision
-from activities.clients.errors import ClusterError
+from activities.api.removal import ChildDeclaration, RemovalDecision
+from activities.clients.errors import ClusterError, StepError
 from activities.clients.kube.other_planes import list_in_plane_namespaces
 from activities.delivery.secret import delivered_reference
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
 from activities.engine.projection import Projection
+from activities.engine.steps import compensations_of, implements
+from activities.engine.teardown import delete_children
 from activities.keystone import adoption, legacy, projects
-from activities.keystone.removal import AWAIT_CONSUMERS, KORC, decide_consumers
+from activities.keystone.removal import KORC, decide_consumers
 from activities.keystone.revocation import projects_of_other_orders, revocations, substitute_imports
 
 _log = logging.getLogger(__name__)
 
 _CHILD_NAME = re.compile("[a-z0-9.-]+-[0-9a-f]{8}-(registration|user)-user")
+_DELIVERY = "delivery"
 _OF_A_SERVICE = "c5c3.io/keystoneservice-name"
 
 
-@implements(AWAIT_CONSUMERS)
 async def await_consumers(ctx: StepContext) -> RemovalDecision:
     """Deletes the delivered Secret, and delays the teardown for up to ten minutes while K-ORC objects log in with it.
 
@@ -51,6 +56,39 @@ async def await_consumers(ctx: StepContext) -> RemovalDecision:
             raise
         _log.info("the teardown does not wait for the users of the delivered Secret: %s", error, extra=ctx.log)
         return RemovalDecision()
+
+
+async def delete_in_keystone(
+    ctx: StepContext, children: Sequence[ChildDeclaration], delivery: Sequence[ChildDeclaration]
+) -> RemovalDecision:
+    """Deletes K-ORC's children once no other K-ORC object needs the delivered Secret.
+
+    The children of the `delivery` are deleted meanwhile, so that both controllers work at the same time. Follow this
+    with a compensation that calls `delete_delivery`, which starts even while K-ORC is still deleting.
+    """
+    if (consumers := await await_consumers(ctx)).is_pending:
+        return consumers
+    if ctx.runs(compensations_of(ctx.kind)[-1].name):
+        # The next compensation follows in this activity.
+        return replace(await delete_children(ctx, *children), blocks_later=False)
+
+    async def try_delivery() -> tuple[str, ...]:
+        # Leave an error to the next compensation, so that the Temporal UI shows it there.
+        with suppress(StepError):
+            if not (await delete_children(ctx, *delivery)).remaining:
+                return (_DELIVERY,)
+        return ()
+
+    results: list[Any] = await run_concurrently(delete_children(ctx, *children), try_delivery())
+    removal: RemovalDecision = results[0]
+    return replace(removal, blocks_later=False, done=results[1])
+
+
+async def delete_delivery(ctx: StepContext, delivery: Sequence[ChildDeclaration]) -> RemovalDecision:
+    """Deletes the backup and the Secret, unless `delete_in_keystone` has just seen them gone."""
+    if _DELIVERY in ctx.inputs.earlier.done:
+        return RemovalDecision()
+    return await delete_children(ctx, *delivery)
 
 
 @implements(KORC)

@@ -9,7 +9,7 @@ from temporalio import activity
 from activities.api.kinds import LEASE
 from activities.api.payloads import InspectionInput, InspectionResult
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
+from activities.engine.steps import implements
 from activities.keystone import resync
 from activities.keystone.declared import KEYSTONE
 from activities.keystone.lookup import proof_kind

@@ -99,7 +99,7 @@ def decide_cleanup(probe_input: AdminProbeInput, observed: Observed) -> RemovalD
     return RemovalDecision(writes=writes)
 
 
-# -- the Keystone -----------------------------------------------------------------------------------------------------
+# -- AdminCredentialReady: the Keystone --------------------------------------------------------------------------------
 
 
 def _is_another_keystone(probe_input: AdminProbeInput, keystone_id: str, observed: Observed) -> bool:
@@ -154,7 +154,7 @@ def _record_verified_credential(probe_input: AdminProbeInput, keystone_id: str, 
     )
 
 
-# -- the domain -------------------------------------------------------------------------------------------------------
+# -- AdminCredentialReady: the domain ----------------------------------------------------------------------------------
 
 
 def _check_domain(probe_input: AdminProbeInput, observed: Observed) -> Verdict | None:

@@ -36,8 +36,8 @@ from activities.delivery import database_engine
 from activities.delivery.steps.secrets import fingerprints, with_values
 from activities.engine import claims
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
 from activities.engine.projection import Projection
+from activities.engine.steps import step
 from activities.keystone import korc
 from activities.keystone.logins.clouds import CACERT, DOCUMENT
 from activities.keystone.steps.logins import read_keystone_ca
@@ -177,7 +177,9 @@ _OPENBAO_SECONDS = 10.0
 """The time for the whole check in OpenBao, so that the step can report a server that hangs."""
 
 
-@implements(kind.PROVISION)
+# With `errors=()`, a failed step is reported only on `Ready`. Setting the step's own condition to False would stop all
+# orders, although the admin credential still works.
+@step(kind.KIND, kind.ADMIN_CREDENTIAL_READY, "write the stores of {order}", errors=())
 async def provision_plane(ctx: StepContext) -> Decision:
     """Writes the secret stores, unless CobaltCore is running or an older plane is in the namespace."""
     if refused := await _check_conflicts(ctx):
@@ -188,7 +190,7 @@ async def provision_plane(ctx: StepContext) -> Decision:
     return unwritten.added_to(Decision(verdict=verdict))
 
 
-@implements(kind.PROBE)
+@step(kind.KIND, kind.ADMIN_CREDENTIAL_READY, "probe the admin login of {order}", errors=())
 async def probe_plane(ctx: StepContext) -> Decision:
     """Probes the admin login, records it, gives it to K-ORC, and imports the admin domain."""
     children = ctx.children
@@ -220,7 +222,7 @@ async def probe_plane(ctx: StepContext) -> Decision:
     return decision
 
 
-@implements(kind.CHECK_DATABASE)
+@step(kind.KIND, kind.DB_CREDENTIALS_READY, "check the database of {order}", errors=())
 async def check_plane_database(ctx: StepContext) -> Decision:
     """Writes the stores of a plane without a Keystone, and checks that OpenBao reaches its MariaDB."""
     condition = reasons.DB_CREDENTIALS_READY
@@ -280,7 +282,8 @@ async def _run_statement(ctx: StepContext, openbao_address: OpenBaoAddress) -> D
 
     secret = await ctx.management.get(SECRET, plane.namespace, CLIENT)
     pair = {key: decode_value(secret, key).encode() for key in CLIENT_KEYS}
-    async with ctx.openbao.session(openbao_address, pair, time.monotonic() + _OPENBAO_SECONDS) as session:
+    until = time.monotonic() + _OPENBAO_SECONDS
+    async with ctx.openbao.session(openbao_address, pair, lambda: until) as session:
         await session.query(*decide.connection_test_role(plane))
     return Decision(verdict=decide.onboarded_verdict(plane))
 

@@ -26,10 +26,19 @@ from activities.api.verdict import Verdict
 from activities.clients.errors import ClusterError, error_context
 from activities.delivery.overlap import CREDENTIAL
 from activities.engine.context import StepContext, record_event
-from activities.engine.functions import implements
-from activities.kinds.credentialrotation import decide as targets
+from activities.engine.steps import step
 from activities.kinds.credentialrotation import kind, reasons
-from activities.kinds.credentialrotation.decide import RotationTarget, decide, false_verdict
+from activities.kinds.credentialrotation.decide import (
+    ADMIN_MARKS,
+    RotationTarget,
+    account_target,
+    admin_credential_name,
+    admin_credential_target,
+    decide,
+    delivers_password,
+    false_verdict,
+    only_plane,
+)
 from activities.kinds.credentialrotation.spec import ACCOUNT, ADMIN, CredentialRotationSpec, CredentialRotationStatus
 
 _log = logging.getLogger(__name__)
@@ -42,7 +51,7 @@ class _RotatableCredential(NamedTuple):
     request: Callable[[], Awaitable[None]]
 
 
-@implements(kind.ROTATE)
+@step(kind.KIND, kind.READY, "rotate the credential that {order} names")
 async def rotate_credential(ctx: StepContext) -> Decision:
     """Records the current credential, requests its replacement, and reports the result."""
     ref = ctx.inputs.ref
@@ -104,14 +113,14 @@ async def _admin_credential(ctx: StepContext) -> _RotatableCredential | Verdict:
         if error.transient:
             raise
         return false_verdict(reasons.PLANE_LIST_ERROR, str(error))
-    plane = targets.only_plane(namespace, [parse_plane_without_entries(raw) for raw in listed])
+    plane = only_plane(namespace, [parse_plane_without_entries(raw) for raw in listed])
     if isinstance(plane, Verdict):
         return plane
     registry = ctx.kinds.registry
     served = CONTROL_PLANE.kind in registry.resources and registry.manages(CONTROL_PLANE.kind, listed[0])
-    live = await _read_child(ctx, KORC_APPLICATION_CREDENTIAL, namespace, targets.admin_credential_name(plane))
+    live = await _read_child(ctx, KORC_APPLICATION_CREDENTIAL, namespace, admin_credential_name(plane))
     return _RotatableCredential(
-        targets.admin_credential_target(plane, live, served=served), partial(_request_admin_credential, ctx, live)
+        admin_credential_target(plane, live, served=served), partial(_request_admin_credential, ctx, live)
     )
 
 
@@ -120,7 +129,7 @@ async def _request_admin_credential(ctx: StepContext, live: Child | None) -> Non
     if live is None:
         return
     meta = live.metadata
-    emptied = {key: "" for key in targets.ADMIN_MARKS if meta.annotations.get(key)}
+    emptied = {key: "" for key in ADMIN_MARKS if meta.annotations.get(key)}
     if emptied:
         change = {"metadata": {"resourceVersion": meta.resource_version, "annotations": emptied}}
         await ctx.writer.patch(KORC_APPLICATION_CREDENTIAL, meta.namespace, meta.name, change)
@@ -154,11 +163,9 @@ async def _read_account_credential(ctx: StepContext, name: str) -> _RotatableCre
     marks = services.marks(ref, order.uid)
     user = await _read_child(ctx, KORC_USER, plane.namespace, f"{marks.prefix}user")
     credentials = (
-        {}
-        if targets.delivers_password(service)
-        else await _read_application_credentials(ctx, ChildManifests(marks, plane))
+        {} if delivers_password(service) else await _read_application_credentials(ctx, ChildManifests(marks, plane))
     )
-    target = targets.account_target(service, plane, marks, user, credentials)
+    target = account_target(service, plane, marks, user, credentials)
     if isinstance(target, Verdict):
         return target
     return _RotatableCredential(target, partial(ctx.kinds.request_rotation, ctx, inputs, int(target.current or 0)))

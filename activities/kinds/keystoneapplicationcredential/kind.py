@@ -4,20 +4,17 @@ from dataclasses import replace
 from functools import partial
 
 from activities.api import kinds
-from activities.api.declaration import Identity, OrderKind, own_claim
-from activities.api.references import Reference
-from activities.api.rotation import CredentialStatus
-from activities.api.steps import (
-    RELEASE_CLAIMS,
-    Compensation,
+from activities.api.declaration import (
     ConditionType,
-    Delete,
+    Identity,
+    OrderKind,
     Removal,
     Rotation,
-    Stage,
-    Step,
+    own_claim,
     read_next_rotation,
 )
+from activities.api.references import Reference
+from activities.api.rotation import CredentialStatus
 from activities.delivery import backup
 from activities.delivery.removal import BACKUPS
 from activities.delivery.secret import DELIVERED_SECRET
@@ -26,32 +23,23 @@ from activities.keystone.korc import USERS_LOGIN
 from activities.keystone.logins import credentials
 from activities.keystone.membership import REFERENCED_BY_CREDENTIALS as HOLD
 from activities.keystone.membership import is_last_role
-from activities.keystone.removal import AWAIT_CONSUMERS, PATIENCE
+from activities.keystone.removal import PATIENCE
 from activities.keystone.revocation import revocation_marker
 from activities.kinds.keystoneapplicationcredential import decide, reasons
 from activities.kinds.keystoneapplicationcredential.spec import KeystoneApplicationCredentialSpec
 
 _RESOURCE = kinds.KEYSTONE_APPLICATION_CREDENTIAL
-_CREDENTIAL = ConditionType(
+CREDENTIAL_READY = ConditionType(
     reasons.CREDENTIAL_READY, metric=f"{_RESOURCE.kind}Provision", error=reasons.ERROR, collision=reasons.COLLISION
 )
-_DELIVERY = ConditionType(
+DELIVERY_READY = ConditionType(
     backup.DELIVERY_READY, metric=f"{_RESOURCE.kind}Delivery", error=backup.DELIVERY_ERROR, collision=reasons.COLLISION
 )
-PROVISION = Step("provision_credential", "provision the credential of {order}", _CREDENTIAL)
-DELIVER = Step("deliver_credential", "deliver the credential of {order}", _DELIVERY)
-REVOKE = Stage("revoke the credentials, and keep the user's login current meanwhile")
 ROTATION = Rotation(
     "request_credential", next_rotation=partial(read_next_rotation, "credentialGeneration", "nextRotation")
 )
 BESIDE_THE_PLANE = (BACKUPS, *credentials.CHILDREN, SERVICES, *PROOFS)
 """`PROOFS` includes the kind of the imports of roles."""
-REVOKE_ALL = Compensation("revoke_credential", "revoke it in Keystone", (AWAIT_CONSUMERS, REVOKE))
-DELETE_SECRET = Compensation(
-    "delete_credential_secret",
-    "delete Secret and backup",
-    (Delete(BESIDE_THE_PLANE), Delete((DELIVERED_SECRET,)), RELEASE_CLAIMS),
-)
 
 KIND = OrderKind(
     resource=_RESOURCE,
@@ -95,7 +83,7 @@ KIND = OrderKind(
             revocation_record=revocation_marker(kinds.KORC_APPLICATION_CREDENTIAL),
         ),
     ),
-    steps=(PROVISION, DELIVER),
+    conditions=(CREDENTIAL_READY, DELIVERY_READY),
     children=(*BESIDE_THE_PLANE, DELIVERED_SECRET),
     identity=Identity(
         marks=decide.marks,
@@ -103,8 +91,8 @@ KIND = OrderKind(
         claim=own_claim,
         fixed_children=((kinds.SECRET, USERS_LOGIN), (kinds.SECRET, "source")),
     ),
-    inspection=keystone_inspection(_CREDENTIAL, is_supported=decide.is_inspected),
-    removal=Removal("remove_credential", (REVOKE_ALL, DELETE_SECRET), deletes="its application credentials"),
+    inspection=keystone_inspection(CREDENTIAL_READY, is_supported=decide.is_inspected),
+    removal=Removal("remove_credential", deletes="its application credentials"),
     rotation=ROTATION,
     credential=lambda _spec, status: CredentialStatus.model_validate(status).live(),
     lifetime=decide.lifetime,

@@ -13,18 +13,15 @@ from activities.api.decision import Decision, parse_child
 from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_USER
 from activities.api.payloads import PrefixState
 from activities.api.references import name_at
-from activities.api.removal import RemovalDecision
 from activities.api.rotation import DELIVERED_EXPIRY, CredentialStatus
 from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
-from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.delivery import backup
 from activities.delivery.overlap import VALUE
 from activities.delivery.steps import stores
 from activities.delivery.steps.secrets import deliver
-from activities.engine import references
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
+from activities.engine.steps import implements, step
 from activities.keystone import ids, korc
 from activities.keystone.logins import clouds, passwords
 from activities.keystone.logins.clouds import (
@@ -36,7 +33,7 @@ from activities.keystone.logins.clouds import (
 )
 from activities.keystone.logins.generations import CredentialTerms
 from activities.keystone.membership import WAITING_FOR_PROJECT, WAITING_FOR_USER, Membership
-from activities.keystone.messages import Edits, without_edits
+from activities.keystone.messages import Edits
 from activities.keystone.steps import credentials, membership
 from activities.keystone.steps.logins import read_client_endpoint, read_secret
 from activities.kinds.keystoneapplicationcredential import decide, kind, reasons
@@ -45,7 +42,7 @@ from activities.kinds.keystoneapplicationcredential.spec import KeystoneApplicat
 _log = logging.getLogger(__name__)
 
 
-@implements(kind.PROVISION)
+@step(kind.KIND, kind.CREDENTIAL_READY, "provision the credential of {order}")
 async def provision_credential(ctx: StepContext) -> Decision:
     """Checks the references, then makes, switches and removes generations."""
     if ctx.options.backup and ctx.inputs.order.status.get("credentialGeneration"):
@@ -54,13 +51,13 @@ async def provision_credential(ctx: StepContext) -> Decision:
         await stores.help_store_recover(ctx, ctx.plane.namespace)
     targets = await membership.targets_with_findings(ctx)
     # The management cluster rejects edits. A credential with other values is an earlier order's, and is replaced.
-    if ctx.inputs.ref.cluster and (edited := await _read_edits(ctx, await _read_newest_credential(ctx), targets)):
+    if ctx.inputs.ref.cluster and (edited := await read_edits(ctx, await read_newest_credential(ctx), targets)):
         return await credentials.suspend(ctx, decide.edited_verdict(edited))
     if refused := decide.check_references(ctx.inputs, targets):
         return await credentials.suspend(ctx, refused)
     member = await membership.read(ctx, targets)
     terms = decide.credential_terms(ctx.inputs, ctx.children, member, targets["role"])
-    access = await _read_korc_login(ctx, terms, member, targets)
+    access = await read_korc_login(ctx, terms, member, targets)
     if isinstance(access, Verdict):
         return await credentials.suspend(ctx, access)
     await ctx.record_cluster()
@@ -68,7 +65,7 @@ async def provision_credential(ctx: StepContext) -> Decision:
     return await credentials.provision(ctx, terms, status, access, decide.REPORTING)
 
 
-@implements(kind.DELIVER)
+@step(kind.KIND, kind.DELIVERY_READY, "deliver the credential of {order}")
 async def deliver_credential(ctx: StepContext) -> Decision:
     """Writes the live generation's login into the Secret in the order's namespace."""
     if refused := check_keystone_reachable(ctx.plane, ctx.inputs.ref):
@@ -95,40 +92,12 @@ async def deliver_credential(ctx: StepContext) -> Decision:
     return decision
 
 
-@implements(kind.REVOKE)
-async def revoke_credentials(ctx: StepContext) -> RemovalDecision:
-    """Revokes all credentials of the deleted order in Keystone."""
-    if ctx.inputs.plane is None:
-        # Without a ControlPlane, leave the revocation to the next stage. It deletes the K-ORC objects, and K-ORC
-        # authenticates with the Secret that they already refer to.
-        return RemovalDecision()
-    return await credentials.revoke(ctx, await _korc_login_for_teardown(ctx))
-
-
-async def _korc_login_for_teardown(ctx: StepContext) -> credentials.KorcLogin | None:
-    """Returns the user's login, or None if it is unknown. The teardown then goes on with the plane's admin."""
-    try:
-        targets, credential = await asyncio.gather(references.targets(ctx), _read_newest_credential(ctx))
-        if edited := await _read_edits(ctx, credential, targets):
-            ctx = replace(ctx, inputs=without_edits(ctx.inputs, edited))
-            targets = await references.targets(ctx)
-        if not (targets["user"] and targets["project"]):
-            return None
-        member = await membership.read(ctx, targets)
-        terms = decide.credential_terms(ctx.inputs, ctx.children, member, targets["role"])
-        access = await _read_korc_login(ctx, terms, member, targets)
-    except ClusterError as error:
-        _log.info("failed to refresh the user's credential for the teardown: %s", error, extra=ctx.log)
-        return None
-    return None if isinstance(access, Verdict) else access
-
-
 @implements(kind.ROTATION)
 async def request_credential(ctx: StepContext, generation: int) -> None:
     await credentials.request_credential(ctx, generation)
 
 
-async def _read_newest_credential(ctx: StepContext) -> Child | None:
+async def read_newest_credential(ctx: StepContext) -> Child | None:
     if ctx.inputs.order.prefix is PrefixState.FREE:
         # The admission has found no child.
         return None
@@ -146,7 +115,7 @@ async def _has_credential(ctx: StepContext, credential_id: str) -> bool:
     return any(child.status.id == credential_id for child in projection.observed.of_kind(KORC_APPLICATION_CREDENTIAL))
 
 
-async def _read_edits(ctx: StepContext, credential: Child | None, targets: Mapping[str, Sequence[Object]]) -> Edits:
+async def read_edits(ctx: StepContext, credential: Child | None, targets: Mapping[str, Sequence[Object]]) -> Edits:
     """Returns the references in the spec that differ from those of the credential."""
     if credential is None:
         return {}
@@ -166,7 +135,7 @@ def _reported_id(targets: Mapping[str, Sequence[Object]], noun: str) -> str:
     return next((name_at(order, f"status.{noun}ID") for order in targets[noun]), "")
 
 
-async def _read_korc_login(
+async def read_korc_login(
     ctx: StepContext, terms: CredentialTerms, member: Membership, targets: Mapping[str, Sequence[Object]]
 ) -> credentials.KorcLogin | Verdict:
     """Returns the user's password login, with which K-ORC makes credentials.

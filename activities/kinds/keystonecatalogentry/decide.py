@@ -19,8 +19,15 @@ from activities.api.payloads import ObservedOrder
 from activities.api.removal import Keeps, decide_removal
 from activities.api.verdict import FROZEN_SECONDS
 from activities.keystone import adoption, korc, lookup, provisioning, updates
-from activities.keystone import catalog as keystone_catalog
-from activities.keystone.catalog import CatalogManifests, EndpointSuffixes
+from activities.keystone.catalog import (
+    CatalogManifests,
+    EndpointSuffixes,
+    decide_condition,
+    decide_endpoints,
+    describe_regionless_endpoints,
+    kept_endpoints,
+    managed_endpoints,
+)
 from activities.keystone.child import blocked_decision, import_manifest, reasons_by_phase
 from activities.keystone.declared import ENDPOINTS, PROOFS, REGIONS, SERVICES
 from activities.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
@@ -208,13 +215,13 @@ def decide(order: EntryOrder, observed: Observed) -> Decision:
 
     service = _decide_service(order, observed)
     type_check = _recheck_service_type(order, observed)
-    states = [service, *keystone_catalog.decide_endpoints(entry, service, observed, type_check)]
+    states = [service, *decide_endpoints(entry, service, observed, type_check)]
 
     unknown_children = ownership.unknown_children(children.marks, observed, partial(_is_supported_child, children))
-    staying = keystone_catalog.kept_endpoints(entry, observed) | {child.metadata.name for child in unknown_children}
+    staying = kept_endpoints(entry, observed) | {child.metadata.name for child in unknown_children}
     removal = decide_removal((ENDPOINTS,), children.marks, children.plane, observed, lambda name: name in staying)
 
-    decision = keystone_catalog.decide_condition(entry, states, removal, observed, reasons.CATALOG_READY, _REASONS)
+    decision = decide_condition(entry, states, removal, observed, reasons.CATALOG_READY, _REASONS)
     fields = _status_fields(entry, observed)
     if decision.verdict.status:
         fields["serviceName"] = entry.name
@@ -222,9 +229,7 @@ def decide(order: EntryOrder, observed: Observed) -> Decision:
         decision, writes=(*decision.writes, *_delete_finished_probes(order, states, observed)), fields=fields
     )
     on_unknown_children = ownership.describe(ownership.mentions(unknown_children))
-    return ownership.with_remarks(
-        decision, on_unknown_children, keystone_catalog.describe_regionless_endpoints(entry, observed)
-    )
+    return ownership.with_remarks(decision, on_unknown_children, describe_regionless_endpoints(entry, observed))
 
 
 def _is_supported_child(children: ChildManifests, child: Child) -> bool:
@@ -285,7 +290,7 @@ def _recheck_service_type(order: EntryOrder, observed: Observed) -> ChildState:
     """
     entry = order.entry
     service = entry.find_owned(entry.service, observed)
-    if order.exclusive_type is None or service is None or keystone_catalog.managed_endpoints(entry.children, observed):
+    if order.exclusive_type is None or service is None or managed_endpoints(entry.children, observed):
         return ChildState(phase=Phase.READY)
     return check_type_unused(order.exclusive_type, service.status.id, observed)
 

@@ -2,20 +2,15 @@
 
 from dataclasses import replace
 
-from activities.api.declaration import Identity, OrderKind
+from activities.api.declaration import ConditionType, Identity, OrderKind, Removal
 from activities.api.gates import AwaitedDependency
 from activities.api.kinds import KEYSTONE_CATALOG_ENTRY, KORC_SERVICE
-from activities.api.steps import RELEASE_CLAIMS, Compensation, ConditionType, Delete, Removal, Step
 from activities.keystone.declared import DISABLE_ENDPOINTS, FOR_RESOURCES, keystone_inspection
 from activities.kinds.keystonecatalogentry import decide, reasons
 from activities.kinds.keystonecatalogentry.spec import KeystoneCatalogEntrySpec
 
-_READY = ConditionType(
+CATALOG_READY = ConditionType(
     reasons.CATALOG_READY, metric="KeystoneCatalogEntryProvision", error=reasons.ERROR, collision=reasons.COLLISION
-)
-PROVISION = Step("provision_catalog_entry", "register the service of {order}", _READY)
-UNREGISTER = Compensation(
-    "remove_catalog_entry", "delete endpoints and service", (Delete(decide.CHILDREN), RELEASE_CLAIMS)
 )
 
 KIND = OrderKind(
@@ -27,7 +22,7 @@ KIND = OrderKind(
         check_assignment=decide.check_catalog_allowed,
         awaits={AwaitedDependency.NAME: (reasons.COLLISION,)},
     ),
-    steps=(PROVISION,),
+    conditions=(CATALOG_READY,),
     children=decide.CHILDREN,
     identity=Identity(
         marks=decide.marks,
@@ -37,7 +32,7 @@ KIND = OrderKind(
         names=lambda _ref, spec: {KORC_SERVICE: spec.service_type},
         fixed_children=((KORC_SERVICE, "service"),),
     ),
-    inspection=keystone_inspection(_READY),
-    removal=Removal(UNREGISTER.name, (UNREGISTER,), deletes="its service and endpoints"),
+    inspection=keystone_inspection(CATALOG_READY),
+    removal=Removal("remove_catalog_entry", deletes="its service and endpoints"),
     cutoffs=(DISABLE_ENDPOINTS,),
 )

@@ -9,7 +9,7 @@ from os_service_types import ServiceTypes
 from activities.api.decision import Decision
 from activities.api.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE, LEASE
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
+from activities.engine.steps import step
 from activities.keystone.catalog import CatalogManifests
 from activities.keystone.lookup import proof_kind
 from activities.kinds.keystonecatalogentry import kind
@@ -20,7 +20,7 @@ _TYPES = ServiceTypes()
 """The table of aliases that keystoneauth uses. It is part of the package."""
 
 
-@implements(kind.PROVISION)
+@step(kind.KIND, kind.CATALOG_READY, "register the service of {order}")
 async def provision_catalog_entry(ctx: StepContext) -> Decision:
     """Probes for the type and the name, claims them, and creates the service and its endpoints."""
     ref = ctx.inputs.ref

@@ -2,35 +2,30 @@
 
 from dataclasses import replace
 
-from activities.api.declaration import Identity, OrderKind
+from activities.api.declaration import ConditionType, Identity, OnRequest, OrderKind, Removal
 from activities.api.gates import AwaitedDependency
 from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
-from activities.api.steps import RELEASE_CLAIMS, Compensation, ConditionType, OnRequest, Removal, Stage, Step
 from activities.keystone.declared import DISABLE_PROJECT, FOR_RESOURCES, keystone_inspection
 from activities.keystone.projects import requested_quotas
 from activities.kinds.keystoneproject import decide, manifests, quotas, reasons
 from activities.kinds.keystoneproject.spec import KeystoneProjectSpec, KeystoneProjectStatus
 
-_READY = ConditionType(
+PROJECT_READY = ConditionType(
     reasons.PROJECT_READY, metric="KeystoneProjectProvision", error=reasons.ERROR, collision=reasons.COLLISION
 )
-_QUOTAS = ConditionType(
+QUOTAS_READY = ConditionType(
     reasons.QUOTAS_READY,
     metric="KeystoneProjectQuotas",
     error=reasons.QUOTAS_ERROR,
     on_request=OnRequest(requested_quotas, quotas.WAITING, quotas.FIELD),
 )
-PROVISION = Step("provision_project", "provision project for {order}", _READY)
-SET_QUOTAS = Step("set_quotas", "set quotas for {order}", _QUOTAS)
-REMOVE = Stage("delete the children, and the project unless it has to stay")
-DELETE_PROJECT = Compensation("remove_project", "delete the project unless it has to stay", (REMOVE, RELEASE_CLAIMS))
 
 KIND = OrderKind(
     resource=KEYSTONE_PROJECT,
     spec=KeystoneProjectSpec,
     reasons=reasons,
     plane=replace(FOR_RESOURCES, manages_projects=True, awaits={AwaitedDependency.NAME: (reasons.COLLISION,)}),
-    steps=(PROVISION, SET_QUOTAS),
+    conditions=(PROJECT_READY, QUOTAS_READY),
     children=decide.CHILDREN,
     identity=Identity(
         marks=manifests.marks,
@@ -39,10 +34,9 @@ KIND = OrderKind(
         names=lambda ref, spec: {KORC_PROJECT: spec.effective_name(ref.name)},
         fixed_children=((KORC_PROJECT, "project"),),
     ),
-    inspection=keystone_inspection(_READY),
+    inspection=keystone_inspection(PROJECT_READY),
     removal=Removal(
-        DELETE_PROJECT.name,
-        (DELETE_PROJECT,),
+        "remove_project",
         deletes=(
             "the project, unless the order has deletionPolicy: Retain or existing: true, or its namespace assignment"
             " has retainProjects"

@@ -8,24 +8,20 @@ from collections import deque
 from dataclasses import replace
 from functools import partial
 
-from activities.api.child import Child
 from activities.api.concurrency import run_concurrently
-from activities.api.decision import Decision, Observed
-from activities.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_PROJECT, SECRET
+from activities.api.decision import Decision
+from activities.api.kinds import KORC_DOMAIN, KORC_PROJECT, SECRET
 from activities.api.naming import CLAIMS
-from activities.api.removal import RemovalDecision
 from activities.api.secret import decode_value
 from activities.clients.errors import OpenStackError
 from activities.clients.openstack.sessions import AdminCredential, AdminSession
 from activities.engine import claims
-from activities.engine.context import StepContext, record_event
-from activities.engine.functions import implements
+from activities.engine.context import StepContext
 from activities.engine.projection import Projection
-from activities.keystone import adoption, projects
+from activities.engine.steps import step
+from activities.keystone import projects
 from activities.keystone.logins.clouds import CACERT, DOCUMENT
 from activities.keystone.steps.logins import read_keystone_ca
-from activities.keystone.steps.removal import read_importers
-from activities.kinds.keystoneproject import decide as removal
 from activities.kinds.keystoneproject import kind, manifests, quotas
 from activities.kinds.keystoneproject.decide import decide
 from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
@@ -36,7 +32,7 @@ OPENSTACK_SECONDS = 8.0
 """How long `set_quotas` waits for Keystone and the services in total. The write guard allows more."""
 
 
-@implements(kind.PROVISION)
+@step(kind.KIND, kind.PROJECT_READY, "provision project for {order}")
 async def provision_project(ctx: StepContext) -> Decision:
     """Probes for the project, claims its name, and creates it. An existing project is imported instead."""
     spec = KeystoneProjectSpec.model_validate(ctx.inputs.order.spec)
@@ -67,7 +63,7 @@ async def _prepare_import(ctx: StepContext, projection: Projection) -> None:
         await claims.drop(ctx.writer, ctx.plane.namespace, {**ctx.marks.labels, CLAIMS: "project"})
 
 
-@implements(kind.SET_QUOTAS)
+@step(kind.KIND, kind.QUOTAS_READY, "set quotas for {order}")
 async def set_quotas(ctx: StepContext) -> Decision:
     """Sends the quotas that no service has confirmed yet, and records the confirmed ones on the K-ORC Project."""
     deadline = time.monotonic() + OPENSTACK_SECONDS
@@ -137,46 +133,3 @@ async def _read_admin_credential(ctx: StepContext) -> AdminCredential:
         ca_pem=await read_keystone_ca(ctx) or decode_value(secret, CACERT),
         verified_since=plane.admin_credential_ready_since,
     )
-
-
-@implements(kind.REMOVE)
-async def remove_project(ctx: StepContext) -> RemovalDecision:
-    """Deletes the order's children, and with them the project unless it has to stay."""
-    deleted: list[Child] = []
-
-    def decide_removal(observed: Observed) -> RemovalDecision:
-        decision = removal.decide_deletion(ctx.inputs, ctx.marks, observed)
-        if project := removal.deleted_project(decision, observed):
-            deleted.append(project)
-        return decision
-
-    resources = [declaration.resource for declaration in removal.CHILDREN]
-    # If the ControlPlane is gone, tolerate missing CRDs, because K-ORC may have been uninstalled with it.
-    async with await ctx.projection(optional_kinds=resources if ctx.plane_is_gone else ()) as projection:
-        await run_concurrently(
-            *(projection.follow(resource, ctx.inputs.order.plane_namespace) for resource in resources)
-        )
-        await read_importers(ctx, projection)
-        decision = await projection.drive(decide_removal)
-    if deleted:
-        await _announce_deletion(ctx, deleted[0])
-    if ctx.plane_is_gone:
-        _log.error(
-            "the ControlPlane no longer exists: deleted %d of the order's objects without waiting for their removal",
-            len(decision.remaining),
-            extra=ctx.log,
-        )
-    return decision
-
-
-async def _announce_deletion(ctx: StepContext, project: Child) -> None:
-    """Creates an Event on the ControlPlane, because the order's namespace may be terminating or on another cluster."""
-    namespace, _, name = ctx.inputs.order.plane_key.partition("/")
-    about = {"apiVersion": CONTROL_PLANE.api_version, "kind": CONTROL_PLANE.kind, "namespace": namespace, "name": name}
-    if ctx.inputs.plane is not None:
-        about["uid"] = ctx.plane.metadata.uid
-    message = (
-        f"Deleting project {adoption.name_of(project)!r} ({project.status.id}) of {ctx.inputs.ref.workflow_id}. Any"
-        " servers, volumes and networks in it remain in OpenStack."
-    )
-    await record_event(ctx, about, "DeletingProject", message)

@@ -3,10 +3,9 @@
 from dataclasses import replace
 
 from activities.api import kinds
-from activities.api.declaration import Identity, OrderKind, own_claim
+from activities.api.declaration import AccessCutoff, ConditionType, Identity, OrderKind, Removal, own_claim
 from activities.api.gates import AwaitedDependency
 from activities.api.references import Reference
-from activities.api.steps import RELEASE_CLAIMS, AccessCutoff, Compensation, ConditionType, Delete, Removal, Stage, Step
 from activities.keystone.declared import FOR_RESOURCES, keystone_inspection
 from activities.keystone.membership import REFERENCED_BY_ASSIGNMENTS as HOLD
 from activities.keystone.revocation import revocation_marker
@@ -15,12 +14,9 @@ from activities.kinds.keystoneroleassignment.spec import KeystoneRoleAssignmentS
 
 _RESOURCE = kinds.KEYSTONE_ROLE_ASSIGNMENT
 _GRANT = kinds.KORC_ROLE_ASSIGNMENT
-_READY = ConditionType(
+ASSIGNMENT_READY = ConditionType(
     reasons.ASSIGNMENT_READY, metric="KeystoneRoleAssignmentProvision", error=reasons.ERROR, collision=reasons.COLLISION
 )
-ASSIGN = Step("assign_role", "assign the role of {order}", _READY)
-SETTLE_CLAIM = Stage("claim the grant, or detach the assignment if the grant is another order's")
-REVOKE = Compensation("remove_assignment", "revoke the role", (SETTLE_CLAIM, Delete(decide.CHILDREN), RELEASE_CLAIMS))
 WITHDRAW_ROLE = AccessCutoff(
     "withdraw its roles", kinds.KORC_ROLE_ASSIGNMENT, trace_kinds=(kinds.KORC_ROLE, kinds.KORC_PROJECT)
 )
@@ -60,7 +56,7 @@ KIND = OrderKind(
             partition_key=checks.normalized_group_name,
         ),
     ),
-    steps=(ASSIGN,),
+    conditions=(ASSIGNMENT_READY,),
     children=decide.CHILDREN,
     identity=Identity(
         marks=manifests.marks,
@@ -68,7 +64,7 @@ KIND = OrderKind(
         names=checks.desired_grant,
         fixed_children=((_GRANT, "assignment"), (kinds.KORC_ROLE, "role")),
     ),
-    inspection=keystone_inspection(_READY),
-    removal=Removal(REVOKE.name, (REVOKE,), deletes="the role assignment"),
+    inspection=keystone_inspection(ASSIGNMENT_READY),
+    removal=Removal("remove_assignment", deletes="the role assignment"),
     cutoffs=(WITHDRAW_ROLE,),
 )

@@ -7,7 +7,7 @@ from functools import partial
 from temporalio.exceptions import ApplicationError
 
 from activities.api.concurrency import run_concurrently
-from activities.api.decision import Decision, Observed, reference
+from activities.api.decision import Decision, reference
 from activities.api.kinds import (
     KORC_DOMAIN,
     KORC_KEYSTONE_GROUP,
@@ -17,32 +17,26 @@ from activities.api.kinds import (
     LEASE,
     Kind,
 )
-from activities.api.lockout import Lockout
-from activities.api.owners import namespace_label
 from activities.api.payloads import TRANSPORT_RETRY_FAILED, PrefixState
-from activities.api.references import name_at
-from activities.api.removal import LockoutProgress, RemovalDecision, nothing_to_do
 from activities.api.verdict import Verdict
 from activities.engine import references
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
 from activities.engine.projection import Projection
-from activities.keystone import cutoffs
+from activities.engine.steps import step
 from activities.keystone.ids import Grant
 from activities.keystone.lookup import proof_kind
 from activities.keystone.membership import GroupMembership, Membership
-from activities.keystone.messages import without_edits
 from activities.keystone.revocation import domain_of, revocations
 from activities.keystone.steps import membership
 from activities.keystone.steps.removal import read_assignment_references
 from activities.kinds.keystoneroleassignment import checks, claim, decide, kind, manifests, reasons
 from activities.kinds.keystoneroleassignment.group import group_of
 
-_GRANT_KINDS = {KORC_ROLE_ASSIGNMENT, KORC_ROLE}
+GRANT_KINDS = {KORC_ROLE_ASSIGNMENT, KORC_ROLE}
 _GROUP_KINDS = {KORC_KEYSTONE_GROUP, KORC_DOMAIN}
 
 
-@implements(kind.ASSIGN)
+@step(kind.KIND, kind.ASSIGNMENT_READY, "assign the role of {order}")
 async def assign_role(ctx: StepContext) -> Decision:
     """Checks the spec and the references, then imports the role and any group, and claims and binds the role."""
     children = ctx.children
@@ -55,7 +49,7 @@ async def assign_role(ctx: StepContext) -> Decision:
             return Decision(verdict=request)
         await ctx.record_cluster()
         group = request.group
-        own_kinds = {*_GRANT_KINDS, LEASE, proof_kind(ctx.plane), *(_GROUP_KINDS if group else ())}
+        own_kinds = {*GRANT_KINDS, LEASE, proof_kind(ctx.plane), *(_GROUP_KINDS if group else ())}
         # Read the user and the project by name. They belong to other orders, so this order's lists omit them.
         of_others = [body for body in request.referenced_children.values() if body["kind"] not in own_kinds]
         await run_concurrently(projection.list(ctx.plane.namespace, own_kinds - listed), projection.get(*of_others))
@@ -91,11 +85,11 @@ async def _list_for_comparison(ctx: StepContext, projection: Projection) -> set[
     if ctx.inputs.order.prefix is PrefixState.FREE:
         # The admission has found no child.
         return set()
-    await projection.list(ctx.plane.namespace, _GRANT_KINDS)
+    await projection.list(ctx.plane.namespace, GRANT_KINDS)
     if "userRef" in claim.current_references(ctx.children, projection.observed):
-        return _GRANT_KINDS
+        return GRANT_KINDS
     await projection.list(ctx.plane.namespace, _GROUP_KINDS)
-    return _GRANT_KINDS | _GROUP_KINDS
+    return GRANT_KINDS | _GROUP_KINDS
 
 
 async def _read_request(ctx: StepContext) -> decide.RoleRequest | Verdict:
@@ -130,7 +124,7 @@ async def _read_leases(ctx: StepContext, grant: Grant | None, projection: Projec
         await projection.get_missing(lease)
 
 
-async def _read_existing_grant(ctx: StepContext, projection: Projection) -> None:
+async def read_existing_grant(ctx: StepContext, projection: Projection) -> None:
     """Reads the grant of the order's listed children, and then its Leases."""
     await _read_existing_grant_ids(ctx, projection)
     await _read_leases(ctx, claim.current_grant(ctx.children, projection.observed), projection)
@@ -144,54 +138,3 @@ async def _read_existing_grant_ids(ctx: StepContext, projection: Projection) -> 
         if unresolved := [group for group in projection.observed.of_kind(KORC_KEYSTONE_GROUP) if not group.status.id]:
             domains = (reference(KORC_DOMAIN, ctx.plane.namespace, domain_of(group)) for group in unresolved)
             await projection.get_missing(*domains)
-
-
-@implements(kind.SETTLE_CLAIM)
-async def release_or_retain_claims(ctx: StepContext) -> RemovalDecision:
-    """Makes sure that the teardown revokes the role only if the grant is this order's."""
-    if ctx.inputs.plane is None:
-        return RemovalDecision()
-    ref = ctx.inputs.ref
-    children = ctx.children
-    async with await ctx.projection() as projection:
-        await projection.list(ctx.plane.namespace, {*_GRANT_KINDS, LEASE})
-        await _read_existing_grant(ctx, projection)
-        sharers = await _read_possible_sharers(ctx, projection.observed)
-        if sharers:
-            labels = namespace_label(ctx.kind, ref.namespace)
-            for raw in (await ctx.management.list(KORC_ROLE_ASSIGNMENT, ctx.plane.namespace, labels=labels))["items"]:
-                projection.record(KORC_ROLE_ASSIGNMENT, raw)
-
-        def settle(observed: Observed) -> RemovalDecision:
-            is_shared = checks.is_shared(ref, children, sharers, observed)
-            return claim.decide_before_removal(ref, children, observed, keep_grant=is_shared)
-
-        return await projection.drive(settle)
-
-
-async def _read_possible_sharers(ctx: StepContext, observed: Observed) -> set[str]:
-    """Returns the names of the other orders that ask for the grant that this order's RoleAssignment has."""
-    if claim.assignment_of(ctx.children, observed) is None:
-        return set()
-    inputs = without_edits(ctx.inputs, checks.find_edits(ctx.inputs, ctx.children, observed))
-    names = {field: name_at(inputs.order.spec, field) for field in ("userRef", "projectRef")}
-    return checks.possible_sharers(inputs, await references.list_referring_orders(ctx, ctx.kind.resource, names))
-
-
-@implements(kind.WITHDRAW_ROLE)
-async def withdraw_role(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
-    """Revokes the role for a lockout if the grant is this order's, and then releases the Lease."""
-    if lockout.undo:
-        # There is nothing to undo, because the order's next reconciliation assigns its role again.
-        return nothing_to_do()
-
-    def withdraw(observed: Observed) -> LockoutProgress:
-        settling = claim.decide_before_removal(ctx.inputs.ref, ctx.children, observed)
-        return cutoffs.decide_roles(ctx.children, observed, settling)
-
-    async with await ctx.projection() as projection:
-        listed = {KORC_ROLE_ASSIGNMENT, KORC_ROLE, KORC_PROJECT, LEASE, proof_kind(ctx.plane)}
-        await projection.list(ctx.plane.namespace, listed)
-        await read_assignment_references(ctx, projection)
-        await _read_existing_grant(ctx, projection)
-        return await projection.drive(withdraw)

@@ -16,7 +16,7 @@ from activities.api.references import Spec
 from activities.api.removal import RemovalDecision
 from activities.api.verdict import Outcome, Verdict, not_ready
 from activities.keystone import adoption, messages, provisioning
-from activities.keystone import catalog as same_type
+from activities.keystone import catalog as keystone_catalog
 from activities.keystone.catalog import CatalogManifests, decide_condition, decide_endpoints
 from activities.keystone.child import reasons_by_phase
 from activities.kinds.keystoneservice import manifests, reasons
@@ -170,9 +170,8 @@ def warn_about_other_services(decision: Decision, other_services: Sequence[Child
     if not other_services:
         return decision
     catalog = {**decision.fields["catalog"], "otherServiceIDs": [other.status.id for other in other_services]}
-    remark = (
-        f"The catalog also has {same_type.describe(other_services)}. Clients that look up this type may get either."
-    )
+    others = keystone_catalog.describe(other_services)
+    remark = f"The catalog also has {others}. Clients that look up this type may get either."
     return with_remarks(replace(decision, fields={"catalog": catalog}), remark)
 
 

@@ -7,12 +7,11 @@ from typing import Any
 
 from activities.api import kinds
 from activities.api.conditions import is_reported_true
-from activities.api.declaration import Identity, OrderKind
+from activities.api.declaration import ConditionType, Identity, OrderKind, Removal, Rotation
 from activities.api.gates import AwaitedDependency
 from activities.api.references import Spec
 from activities.api.requests import LiveCredential
 from activities.api.rotation import CredentialStatus
-from activities.api.steps import RELEASE_CLAIMS, Compensation, ConditionType, Delete, Removal, Rotation, Step
 from activities.keystone.declared import (
     DISABLE_ENDPOINTS,
     DISABLE_PROJECT,
@@ -23,12 +22,11 @@ from activities.keystone.declared import (
     keystone_inspection,
 )
 from activities.keystone.logins import passwords
-from activities.keystone.removal import AWAIT_CONSUMERS
 from activities.kinds.keystoneservice import gates, identity, manifests, password, reasons, sweep
 from activities.kinds.keystoneservice.blocks import declares_credentials, outcome_if_undeclared
 from activities.kinds.keystoneservice.spec import AccountStatus, KeystoneServiceSpec
 
-_CATALOG = ConditionType(
+CATALOG_READY = ConditionType(
     reasons.CATALOG_READY,
     metric="KeystoneServiceCatalog",
     error=reasons.CATALOG_ERROR,
@@ -36,21 +34,13 @@ _CATALOG = ConditionType(
     undeclared=partial(outcome_if_undeclared, "catalog"),
     affects_credential=False,
 )
-_ACCOUNT = ConditionType(
+ACCOUNT_READY = ConditionType(
     reasons.ACCOUNT_READY,
     metric="KeystoneServiceAccount",
     error=reasons.ACCOUNT_ERROR,
     collision=reasons.ACCOUNT_COLLISION,
     undeclared=partial(outcome_if_undeclared, "account"),
 )
-PROVISION_CATALOG = Step("provision_catalog", "provision the catalog of {order}", _CATALOG)
-PROVISION_ACCOUNT = Step("provision_account", "provision the account of {order}", _ACCOUNT)
-PROVISION_CREDENTIAL = Step("provision_account_credential", "provision the application credential of {order}", _ACCOUNT)
-PUBLISH = Step("publish_account", "publish the account of {order}", _ACCOUNT)
-UNREGISTER = Compensation(
-    "delete_account_and_catalog", "delete them in Keystone", (AWAIT_CONSUMERS, Delete(sweep.REGISTERED, blocks=False))
-)
-UNPUBLISH = Compensation("unpublish_account", "delete Secret and backup", (Delete(sweep.PUBLISHED), RELEASE_CLAIMS))
 ROTATION = Rotation("nudge_account", next_rotation=password.next_rotation_from_status)
 
 
@@ -92,7 +82,7 @@ KIND = OrderKind(
             AwaitedDependency.STORE: (reasons.STORE_NOT_READY,),
         },
     ),
-    steps=(PROVISION_CATALOG, PROVISION_ACCOUNT, PROVISION_CREDENTIAL, PUBLISH),
+    conditions=(CATALOG_READY, ACCOUNT_READY),
     children=sweep.ALL,
     identity=Identity(
         marks=manifests.marks,
@@ -105,11 +95,10 @@ KIND = OrderKind(
         fixed_children=((kinds.KORC_USER, "user"), (kinds.KORC_SERVICE, "service"), (kinds.KORC_PROJECT, "project")),
     ),
     inspection=keystone_inspection(
-        _ACCOUNT, catalog=_CATALOG, is_supported=sweep.is_supported_child, claims=identity.declared_claims
+        ACCOUNT_READY, catalog=CATALOG_READY, is_supported=sweep.is_supported_child, claims=identity.declared_claims
     ),
     removal=Removal(
         "remove_registration",
-        (UNREGISTER, UNPUBLISH),
         deletes="its user, its catalog entry, and the project if the order created it",
         when_frozen=True,
     ),

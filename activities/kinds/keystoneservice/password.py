@@ -10,12 +10,12 @@ from typing import Any
 from activities.api.child import Child
 from activities.api.children import Phase, read_revoked_generation, worst_unready_state
 from activities.api.decision import Body, Decision, Observed, Write, annotate, mention, reference_to
+from activities.api.declaration import NextRotation
 from activities.api.kinds import KORC_USER, SECRET
 from activities.api.meta import is_condition_true
 from activities.api.naming import keystone_name_key
 from activities.api.references import Spec
 from activities.api.rotation import CredentialStatus, Lifetime, Schedule, password_lifetime, whole_seconds
-from activities.api.steps import NextRotation
 from activities.api.times import jitter_fraction, parse_rfc3339, rfc3339
 from activities.api.verdict import not_ready
 from activities.delivery.backup import preflight, ready_detail

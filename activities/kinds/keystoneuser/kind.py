@@ -6,42 +6,23 @@ from functools import partial
 from typing import Any
 
 from activities.api import kinds
-from activities.api.declaration import Identity, OrderKind
+from activities.api.declaration import ConditionType, Identity, OrderKind, Removal, Rotation, read_next_rotation
 from activities.api.gates import AwaitedDependency
 from activities.api.references import Spec
 from activities.api.requests import LiveCredential
-from activities.api.steps import (
-    RELEASE_CLAIMS,
-    Compensation,
-    ConditionType,
-    Delete,
-    Removal,
-    Rotation,
-    Step,
-    read_next_rotation,
-)
 from activities.delivery import backup
 from activities.delivery.removal import BACKUPS
 from activities.delivery.secret import DELIVERED_SECRET
 from activities.keystone.declared import DISABLE_USER, FOR_LOGINS, PROOFS, SECRETS, USERS, keystone_inspection
 from activities.keystone.logins import passwords
-from activities.keystone.removal import AWAIT_CONSUMERS
 from activities.kinds.keystoneuser import decide, manifests, reasons
 from activities.kinds.keystoneuser.spec import KeystoneUserSpec, KeystoneUserStatus
 
-_USER = ConditionType(
+USER_READY = ConditionType(
     reasons.USER_READY, metric="KeystoneUserProvision", error=reasons.ERROR, collision=reasons.COLLISION
 )
-_DELIVERY = ConditionType(
+DELIVERY_READY = ConditionType(
     backup.DELIVERY_READY, metric="KeystoneUserDelivery", error=backup.DELIVERY_ERROR, collision=reasons.COLLISION
-)
-PROVISION = Step("provision_user", "provision the user of {order}", _USER)
-DELIVER = Step("deliver_password", "deliver the password of {order}", _DELIVERY)
-DELETE_USER = Compensation(
-    "delete_user", "delete the user in Keystone", (AWAIT_CONSUMERS, Delete((USERS, *PROOFS, SECRETS), blocks=False))
-)
-DELETE_SECRET = Compensation(
-    "delete_password_secret", "delete Secret and backup", (Delete((BACKUPS, DELIVERED_SECRET)), RELEASE_CLAIMS)
 )
 ROTATION = Rotation(
     "request_password", next_rotation=partial(read_next_rotation, "passwordGeneration", "nextPasswordRotation")
@@ -67,7 +48,7 @@ KIND = OrderKind(
         awaits={AwaitedDependency.NAME: (reasons.COLLISION,), AwaitedDependency.STORE: (reasons.STORE_NOT_READY,)},
     ),
     references=decide.REFERENCES,
-    steps=(PROVISION, DELIVER),
+    conditions=(USER_READY, DELIVERY_READY),
     children=_CHILDREN,
     identity=Identity(
         marks=manifests.marks,
@@ -76,10 +57,8 @@ KIND = OrderKind(
         names=lambda ref, spec: {kinds.KORC_USER: spec.effective_name(ref.name)},
         fixed_children=((kinds.KORC_USER, "user"),),
     ),
-    inspection=keystone_inspection(_USER),
-    removal=Removal(
-        "remove_user", (DELETE_USER, DELETE_SECRET), deletes="the user, with its roles and application credentials"
-    ),
+    inspection=keystone_inspection(USER_READY),
+    removal=Removal("remove_user", deletes="the user, with its roles and application credentials"),
     rotation=ROTATION,
     credential=live_password,
     lifetime=decide.lifetime,

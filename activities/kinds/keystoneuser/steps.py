@@ -24,15 +24,14 @@ from activities.delivery.steps.secrets import (
 )
 from activities.engine import references
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
 from activities.engine.projection import Projection
+from activities.engine.steps import implements, step
 from activities.keystone.logins import clouds, passwords
 from activities.keystone.logins.clouds import check_keystone_reachable, check_values_readable
 from activities.keystone.logins.passwords import RotationDelay, delay_until_writable
 from activities.keystone.steps.logins import deliver_password_of_unready_user, read_client_endpoint, read_secret
 from activities.keystone.steps.membership import targets_with_findings
 from activities.keystone.steps.removal import read_shared_user
-from activities.kinds.keystoneuser import decide as schedule
 from activities.kinds.keystoneuser import kind, manifests, reasons
 from activities.kinds.keystoneuser.decide import (
     FindDelay,
@@ -43,6 +42,7 @@ from activities.kinds.keystoneuser.decide import (
     decide,
     project_scope,
     report_store_fault,
+    scheduled_rotation_delay,
 )
 
 
@@ -59,7 +59,7 @@ class _SecretValues(NamedTuple):
     rejection: Verdict | None
 
 
-@implements(kind.PROVISION)
+@step(kind.KIND, kind.USER_READY, "provision the user of {order}")
 async def provision_user(ctx: StepContext) -> Decision:
     """Probes for the user, then creates it, and rotates its password when that is due."""
     order = UserOrder(ctx.inputs)
@@ -87,7 +87,7 @@ async def provision_user(ctx: StepContext) -> Decision:
     return await deliver_password_of_unready_user(ctx, decision, generation, projection.observed, deliver_password)
 
 
-@implements(kind.DELIVER)
+@step(kind.KIND, kind.DELIVERY_READY, "deliver the password of {order}")
 async def deliver_password(ctx: StepContext) -> Decision:
     """Writes the login with the password that Keystone holds into the Secret in the order's namespace."""
     login = await _secret_values(ctx, UserOrder(ctx.inputs))
@@ -123,11 +123,11 @@ async def _read_delays(ctx: StepContext, order: UserOrder, projection: Projectio
     deleting = [raw["metadata"]["name"] for raw in dependents if raw["metadata"].get("deletionTimestamp")]
     login = await _secret_values(ctx, order)
     if isinstance(login, Verdict):
-        return partial(schedule.scheduled_rotation_delay, ref.namespace, deleting, login, "")
+        return partial(scheduled_rotation_delay, ref.namespace, deleting, login, "")
     current = delivery_of(ctx, manifests.LAYOUT, login.values, login.additional_values)
     await projection.get(*current.objects)
     return partial(
-        schedule.scheduled_rotation_delay,
+        scheduled_rotation_delay,
         ref.namespace,
         deleting,
         current,

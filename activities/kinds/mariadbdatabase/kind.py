@@ -6,16 +6,13 @@ from collections.abc import Iterator
 
 from activities.api import gates, kinds
 from activities.api.controlplane import DB_CREDENTIALS_READY, ControlPlane
-from activities.api.declaration import Identity, OrderKind
+from activities.api.declaration import AccessCutoff, ConditionType, Identity, OrderKind, Removal
 from activities.api.gates import AwaitedDependency, Location, PlaneRequirements, Server
 from activities.api.kinds import MARIADB
 from activities.api.meta import find_condition
 from activities.api.openbao import ONBOARDING
-from activities.api.payloads import OPENBAO
 from activities.api.removal import ChildDeclaration
-from activities.api.steps import AccessCutoff, Compensation, ConditionType, Delete, Removal, Stage, Step
 from activities.api.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
-from activities.delivery.secret import DELIVERED_SECRET
 from activities.kinds.mariadbdatabase import delivery, manifests, reasons, removal
 from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseSpec
 
@@ -98,41 +95,15 @@ PLANE_USE = PlaneRequirements(
 #
 #
 
-_DATABASE = ConditionType(
+DATABASE_READY = ConditionType(
     reasons.DATABASE_READY,
     metric="MariaDBDatabaseProvision",
     error=reasons.OPENBAO_ERROR,
     invalid=reasons.NAME_INVALID,
     collision=reasons.COLLISION,
 )
-_DELIVERY = ConditionType(
+DELIVERY_READY = ConditionType(
     reasons.DELIVERY_READY, metric="MariaDBDatabaseDelivery", error=reasons.DELIVERY_ERROR, collision=reasons.COLLISION
-)
-PROVISION = Step("provision_database", "provision a schema for {order}", _DATABASE, errors=(OPENBAO,))
-DELIVER = Step("deliver_database", "deliver the credential of {order}", _DELIVERY)
-# After a collision, the OpenBao role, its users and the journal belong to the other order.
-REVOKE_DATABASE_USERS = Compensation(
-    "revoke_database_users",
-    "revoke the users, and close their connections",
-    (Stage("revoke the leases in OpenBao, close their connections, and delete the role"),),
-    after_collision=(),
-)
-STOP_DATABASE_RENEWAL = Compensation(
-    "stop_database_renewal", "delete the ExternalSecret", (Stage("delete the ExternalSecret"),)
-)
-LEAVE_SCHEMA = Stage("delete generator and Database without dropping the schema, and keep only a used schema's claim")
-DROP_OR_RETAIN_SCHEMA = Compensation(
-    "drop_or_retain_schema",
-    "apply the deletion policy",
-    # The first stage returns at once if the revocation has finished and the client certificate still exists.
-    (*REVOKE_DATABASE_USERS.stages, Stage("delete generator and Database, and drop or keep the schema and its claim")),
-    after_collision=(LEAVE_SCHEMA,),
-)
-DELETE_DATABASE_SECRET = Compensation(
-    "delete_database_secret",
-    "delete the Secret",
-    (Delete((DELIVERED_SECRET,)), Stage("delete what has no owner to collect it")),
-    after_collision=(Delete((DELIVERED_SECRET,)),),
 )
 DROP_USERS = AccessCutoff(
     "revoke its database users and close their connections", kinds.VAULT_DYNAMIC_SECRET, by_name=True
@@ -150,7 +121,7 @@ KIND = OrderKind(
     spec=MariaDBDatabaseSpec,
     reasons=reasons,
     plane=PLANE_USE,
-    steps=(PROVISION, DELIVER),
+    conditions=(DATABASE_READY, DELIVERY_READY),
     children=(*removal.CHILDREN, ChildDeclaration(kinds.SECRET)),
     identity=Identity(
         marks=manifests.marks,
@@ -168,10 +139,11 @@ KIND = OrderKind(
     ),
     removal=Removal(
         "remove_database",
-        (REVOKE_DATABASE_USERS, STOP_DATABASE_RENEWAL, DROP_OR_RETAIN_SCHEMA, DELETE_DATABASE_SECRET),
         deletes="the order's database users and, if its deletionPolicy is Delete, the schema and its data",
+        by_name=True,
     ),
     credential=delivery.live_credential,
     lifetime=delivery.lifetime,
     cutoffs=(DROP_USERS,),
+    is_slow=True,
 )

@@ -139,11 +139,6 @@ def unrevoked_name(order: OrderRef) -> str:
     return f"{prefix(order)}unrevoked"
 
 
-def journal_name(order: OrderRef) -> str:
-    """Returns the name of the Lease that records the progress of a slow creation, revocation or deletion."""
-    return f"{prefix(order)}journal"
-
-
 def role_name(order: OrderRef, plane_namespace: str) -> str:
     """Returns the name of the order's role in OpenBao. A plane may use only the roles below `order.<namespace>.`."""
     return f"order.{plane_namespace}.{prefix(order).removesuffix('-')}"

@@ -1,4 +1,10 @@
-"""The compensations of a MariaDBDatabase, and its cutoff."""
+"""The compensations of a MariaDBDatabase, and its cutoff. `removal` makes the decisions.
+
+Only the first compensation blocks the others, because access has to be revoked before anything is deleted. The later
+ones do not wait for each other, so a controller that is down delays only its own children.
+
+If the order does not have its child prefix, the OpenBao role and its users belong to another order, and are left alone.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +15,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from http import HTTPStatus
-from typing import TypedDict
+from typing import NamedTuple
 
 from activities.api.child import Child
 from activities.api.concurrency import run_concurrently
@@ -28,11 +34,13 @@ from activities.api.removal import (
     nothing_to_do,
     progress_from_removal,
 )
-from activities.clients.errors import NotServed, OpenBaoError, UsersNotRevoked
+from activities.clients.errors import ClusterError, NotServed, OpenBaoError, UsersNotRevoked
+from activities.delivery.secret import DELIVERED_SECRET
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
 from activities.engine.projection import Projection
 from activities.engine.reader import Elsewhere
+from activities.engine.steps import compensation, implements
+from activities.engine.teardown import delete_children
 from activities.kinds.mariadbdatabase import kind, manifests, removal, sql
 from activities.kinds.mariadbdatabase.removal import (
     DATABASES,
@@ -46,7 +54,7 @@ from activities.kinds.mariadbdatabase.removal import (
 )
 from activities.kinds.mariadbdatabase.sql import HELD
 from activities.kinds.mariadbdatabase.steps import schema
-from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, Operation, keystone_cluster
+from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, keystone_cluster
 from activities.kinds.mariadbdatabase.steps.evidence import (
     TeardownRecord,
     delete_record,
@@ -73,22 +81,21 @@ from activities.kinds.mariadbdatabase.steps.schema import DeletedSchema
 _log = logging.getLogger(__name__)
 
 
-# -- access ------------------------------------------------------------------------------------------------------------
-# Revokes the database users of a deleted MariaDBDatabase.
-#
-# This needs the ControlPlane's client certificate for OpenBao. If that is missing for five minutes, the teardown
-# continues without the revocation. The schema then stays claimed, and the teardown's record outlasts the order.
+_REVOCATION = "revocation"
+"""In `RemovalOutcome.done`: MariaDB has confirmed the revocation."""
 
 
-@implements(kind.REVOKE_DATABASE_USERS)
+@compensation(kind.KIND, "revoke the users, and close their connections")
 async def revoke_database_users(step_context: StepContext) -> RemovalDecision:
-    """Revokes the order's database users. The later compensations do not start while this one is waiting."""
-    ctx = await DatabaseContext.for_teardown(step_context)
-    if ctx.read_only:
-        # A read-only check does not log in to OpenBao. It relies on the later stages to report any remaining work.
+    """Revokes the order's database users, deletes its role, and records what the order has."""
+    ctx = DatabaseContext.from_context(step_context)
+    # A read-only check does not log in to OpenBao. It relies on the later compensations to report any remaining work.
+    if ctx.read_only or ctx.has_collided:
         return RemovalDecision()
     try:
         waits_for = await _revoke_and_confirm(ctx)
+        if not waits_for:
+            return RemovalDecision(done=(_REVOCATION,))
     except OpenBaoUnusable as cause:
         waits_for = await _wait_or_give_up(ctx, cause)
     except UsersNotRevoked as error:
@@ -97,17 +104,63 @@ async def revoke_database_users(step_context: StepContext) -> RemovalDecision:
     return RemovalDecision(remaining=(waits_for,) if waits_for else ())
 
 
-async def revoke_again(ctx: DatabaseContext, *, is_logged: bool) -> bool:
-    """Revokes a user that External Secrets may have fetched during the first revocation. False if that failed."""
-    try:
-        await ctx.once(Operation.REVOKE_AGAIN, partial(remove_role, ctx, may_skip=True))
-    except OpenBaoUnusable as cause:
-        if is_logged:
-            _log.warning('%s; leaving database role "%s" to its TTLs', cause, ctx.role_name, extra=ctx.log)
-        return False
-    if is_logged:
-        _log.info("leases revoked and role deleted", extra={**ctx.log, "role": ctx.role_name})
-    return True
+@compensation(kind.KIND, "delete the ExternalSecret")
+async def stop_database_renewal(step_context: StepContext) -> RemovalDecision:
+    """Deletes the ExternalSecret, so that External Secrets requests no further database users."""
+    return await _delete(DatabaseContext.from_context(step_context), FETCHES)
+
+
+@compensation(kind.KIND, "apply the deletion policy")
+async def drop_or_retain_schema(step_context: StepContext) -> RemovalDecision:
+    """Deletes the Database and the generator, and drops or retains the schema according to the deletion policy."""
+    ctx = DatabaseContext.from_context(step_context)
+    if ctx.has_collided:
+        return await _leave_schema(ctx)
+    # This returns at once if the revocation is confirmed and the client certificate still exists.
+    if not ctx.runs(revoke_database_users.name) and (revocation := await revoke_database_users(ctx)).is_pending:
+        return revocation
+    async with _follow(ctx, _deleted_children(ctx)) as projection:
+        if ctx.read_only:
+            # The disposition only affects the Database's cleanup policy, which is already written.
+            decision = await projection.drive(partial(_decide_children, ctx, SchemaDisposition.UNKEYED))
+        else:
+            database = _own_database(ctx, projection.observed)
+            await update_record(ctx, database=database)
+            deleted = await schema.find_schema(ctx, has_database=database is not None)
+            has_live_children = bool(_decide_children(ctx, deleted.disposition, projection.observed).writes)
+            # Revoke before every drop too, because a remaining user could access the next schema of this name.
+            must_revoke = has_live_children or deleted.disposition.drops
+            is_revoked = must_revoke and await _revoke_again(ctx, is_logged=has_live_children)
+            # Close connections on all servers first, because a tenant's lock on a replica would block the DROP there.
+            confirmation = await _confirm_on_all_servers(ctx, deleted.servers)
+            # The children are deleted only after this wait, so if none is left to delete, the wait is already over.
+            if has_live_children and (wait := await _wait_for_servers(ctx, confirmation.awaited)):
+                return RemovalDecision(remaining=(wait,))
+            decision = await _remove(
+                ctx, deleted, projection, is_revoked=is_revoked, is_confirmed=confirmation.is_complete
+            )
+    causes = await _describe_unready_server(ctx, projection.observed)
+    return replace(decision, remaining=(*decision.remaining, *causes), blocks_later=False)
+
+
+@compensation(kind.KIND, "delete the Secret")
+async def delete_database_secret(step_context: StepContext) -> RemovalDecision:
+    """Deletes the delivered Secret, and the objects that the garbage collector leaves behind."""
+    ctx = DatabaseContext.from_context(step_context)
+    decision = await delete_children(ctx, DELIVERED_SECRET)
+    if decision.is_pending or ctx.read_only or ctx.has_collided:
+        return decision
+    if ctx.plane_is_gone:
+        await _delete(ctx, GENERATORS)
+    await _delete_unowned_secret(ctx)
+    return decision
+
+
+# -- access ------------------------------------------------------------------------------------------------------------
+# Revokes the database users of a deleted MariaDBDatabase.
+#
+# This needs the ControlPlane's client certificate for OpenBao. If that is missing for five minutes, the teardown
+# continues without the revocation. The schema then stays claimed, and the teardown's record outlasts the order.
 
 
 async def _revoke_and_confirm(ctx: DatabaseContext) -> str:
@@ -116,17 +169,25 @@ async def _revoke_and_confirm(ctx: DatabaseContext) -> str:
     await require_certificate(ctx)
     if not ctx.plane_is_gone:
         await _set_missing_since(ctx, None)
-    if ctx.has_finished(Operation.CONFIRM_REVOCATION):
+    if _REVOCATION in ctx.inputs.earlier.done:
         return ""
-    await ctx.once(Operation.REVOKE, partial(remove_role, ctx))
+    await remove_role(ctx)
     # Read the Database only now, so that the revocation does not wait for Keystone's cluster.
     await update_record(ctx, database=await read_own_database(ctx))
-    if waits_for := await _confirm_revocation(ctx):
-        # Discard the recorded results, so that the next attempt checks the database users again.
-        await ctx.discard_journal()
-    else:
-        await ctx.finish(Operation.CONFIRM_REVOCATION)
-    return waits_for
+    return await _confirm_revocation(ctx)
+
+
+async def _revoke_again(ctx: DatabaseContext, *, is_logged: bool) -> bool:
+    """Revokes a user that External Secrets may have fetched during the first revocation. False if that failed."""
+    try:
+        await remove_role(ctx)
+    except OpenBaoUnusable as cause:
+        if is_logged:
+            _log.warning('%s; leaving database role "%s" to its TTLs', cause, ctx.role_name, extra=ctx.log)
+        return False
+    if is_logged:
+        _log.info("leases revoked and role deleted", extra={**ctx.log, "role": ctx.role_name})
+    return True
 
 
 async def _confirm_revocation(ctx: DatabaseContext) -> str:
@@ -200,79 +261,62 @@ async def _will_be_issued(ctx: DatabaseContext) -> bool:
 # but its name stays claimed, because a remaining connection could access the next schema of that name.
 
 
-class ReplicaConfirmation(TypedDict):
+class _ReplicaConfirmation(NamedTuple):
     """The result of checking a replicated MariaDB. `awaited` lists the failed servers that may still recover."""
 
     is_complete: bool
-    awaited: list[str]
+    awaited: Sequence[str] = ()
 
 
-async def confirm_on_all_servers(ctx: DatabaseContext, servers: ReplicatedServers) -> ReplicaConfirmation:
-    """Closes the order's connections on each server, unless the journal has the result of an earlier attempt."""
+async def _confirm_on_all_servers(ctx: DatabaseContext, servers: ReplicatedServers) -> _ReplicaConfirmation:
+    """Closes the order's connections on each server."""
+    db_users = await possible_users(ctx) if servers.has_replicas else None
+    if db_users is None:
+        return _ReplicaConfirmation(is_complete=True)
     try:
-        return await ctx.once(Operation.CONFIRM_ON_SERVERS, partial(_confirm_on_servers, ctx, servers))
+        async with usable_openbao(ctx) as session:
+            faults = await servers.confirm(session, db_users)
     except OpenBaoUnusable as cause:
         _log.error("the order's database connections may still be open: %s", cause, extra=ctx.log)
-        return ReplicaConfirmation(is_complete=False, awaited=[])
+        return _ReplicaConfirmation(is_complete=False)
+    return _ReplicaConfirmation(not faults, [server.pod for server in sorted(faults) if faults[server].may_pass])
 
 
-async def wait_for_servers(ctx: DatabaseContext, awaited_servers: list[str]) -> str:
+async def _wait_for_servers(ctx: DatabaseContext, awaited_servers: Sequence[str]) -> str:
     """Returns a message while the teardown has to wait for `awaited_servers`, and otherwise an empty string."""
+    deleted_at = ctx.inputs.order.deleted
     if not awaited_servers or ctx.plane_is_gone:
         return ""
-    assert ctx.journal is not None
-    end = await ctx.journal.end_of_wait(removal.SERVER_WAIT)
-    if end is None and (deleted_at := ctx.inputs.order.deleted) is not None:
-        end = deleted_at + removal.SERVER_WAIT
-    if end is None or datetime.now(UTC) >= end:
+    now = datetime.now(UTC)
+    record = await read_record(ctx) or TeardownRecord()
+    end = record.waits_until
+    # An earlier end is from an earlier order of this name, whose record has outlasted it.
+    if end is None or (deleted_at is not None and end < deleted_at):
+        end = (now + removal.SERVER_WAIT).replace(microsecond=0)
+        try:
+            await save_record(ctx, replace(record, waits_until=end))
+        except ClusterError as error:
+            _log.warning("the wait for the servers counts from the deletion: %s", error, extra=ctx.log)
+            end = deleted_at + removal.SERVER_WAIT if deleted_at else now
+    if now >= end:
         return ""
-    await ctx.journal.repeat(Operation.CONFIRM_ON_SERVERS)
     # Mark the order as retrying, so that its backoff does not grow beyond the end of the wait.
     ctx.retries.in_progress = True
     return removal.describe_awaited_servers(awaited_servers, end)
-
-
-async def _confirm_on_servers(ctx: DatabaseContext, servers: ReplicatedServers) -> ReplicaConfirmation:
-    db_users = await possible_users(ctx) if servers.has_replicas else None
-    if db_users is None:
-        return ReplicaConfirmation(is_complete=True, awaited=[])
-    async with usable_openbao(ctx, may_skip=True) as session:
-        faults = await servers.confirm(session, db_users)
-    awaited_servers = [server.pod for server in sorted(faults) if faults[server].may_pass]
-    return ReplicaConfirmation(is_complete=not faults, awaited=awaited_servers)
 
 
 # -- children ----------------------------------------------------------------------------------------------------------
 # Deletes the Kubernetes objects of a deleted MariaDBDatabase.
 
 
-@implements(kind.STOP_DATABASE_RENEWAL)
-async def stop_database_renewal(step_context: StepContext) -> RemovalDecision:
-    """Deletes the ExternalSecret, so that External Secrets requests no further database users."""
-    return await _delete(DatabaseContext.from_context(step_context), FETCHES)
-
-
-@implements(kind.DELETE_DATABASE_SECRET)
-async def delete_database_secret(step_context: StepContext) -> RemovalDecision:
-    """Deletes the journal, and the objects that the earlier stages and the garbage collector leave behind."""
-    ctx = await DatabaseContext.for_teardown(step_context)
-    if ctx.read_only:
-        return RemovalDecision()
-    if ctx.plane_is_gone:
-        await _delete(ctx, GENERATORS)
-    await _delete_unowned_secret(ctx)
-    await ctx.discard_journal()
-    return RemovalDecision()
-
-
 async def _delete(ctx: DatabaseContext, declaration: ChildDeclaration) -> RemovalDecision:
-    """Deletes the order's children of one kind. It does not block the later stages."""
+    """Deletes the order's children of one kind. It does not block the later compensations."""
     async with ctx.projection_over({}, optional_kinds=ctx.optional_kinds) as projection:
         await projection.follow(declaration.resource, ctx.namespace_of(declaration))
         decision = await projection.drive(
             lambda observed: decide_removal((declaration,), ctx.marks, ctx.inputs.plane, observed)
         )
-    return replace(decision, blocks_later_stages=False)
+    return replace(decision, blocks_later=False)
 
 
 async def _delete_unowned_secret(ctx: DatabaseContext) -> None:
@@ -292,41 +336,11 @@ async def _delete_unowned_secret(ctx: DatabaseContext) -> None:
 # `activities.kinds.mariadbdatabase.removal` makes that decision.
 
 
-@implements(kind.DROP_OR_RETAIN_SCHEMA)
-async def drop_or_retain_schema(step_context: StepContext) -> RemovalDecision:
-    """Deletes the Database and the generator, and drops or retains the schema according to the deletion policy."""
-    ctx = await DatabaseContext.for_teardown(step_context)
-    async with _follow(ctx, _deleted_children(ctx)) as projection:
-        if ctx.read_only:
-            # The disposition only affects the Database's cleanup policy, which is already written.
-            decision = await projection.drive(partial(_decide_children, ctx, SchemaDisposition.UNKEYED))
-        else:
-            database = _own_database(ctx, projection.observed)
-            await update_record(ctx, database=database)
-            deleted = await schema.find_schema(ctx, has_database=database is not None)
-            has_live_children = bool(_decide_children(ctx, deleted.disposition, projection.observed).writes)
-            # Revoke before every drop too, because a remaining user could access the next schema of this name.
-            must_revoke = has_live_children or deleted.disposition.drops
-            is_revoked = must_revoke and await revoke_again(ctx, is_logged=has_live_children)
-            # Close connections on all servers first, because a tenant's lock on a replica would block the DROP there.
-            confirmation = await confirm_on_all_servers(ctx, deleted.servers)
-            # The children are deleted only after this wait, so if none is left to delete, the wait is already over.
-            if has_live_children and (wait := await wait_for_servers(ctx, confirmation["awaited"])):
-                return RemovalDecision(remaining=(wait,))
-            decision = await _remove(
-                ctx, deleted, projection, is_revoked=is_revoked, is_confirmed=confirmation["is_complete"]
-            )
-    causes = await _describe_unready_server(ctx, projection.observed)
-    return replace(decision, remaining=(*decision.remaining, *causes), blocks_later_stages=False)
-
-
-@implements(kind.LEAVE_SCHEMA)
-async def leave_schema(step_context: StepContext) -> RemovalDecision:
+async def _leave_schema(ctx: DatabaseContext) -> RemovalDecision:
     """Removes the children of an order that does not have its child prefix. It uses no role in OpenBao.
 
     A schema that the order has used is kept with its claim, whatever the policy, because its owner cannot be checked.
     """
-    ctx = DatabaseContext.from_context(step_context)
     children = (GENERATORS, DATABASES)
     async with _follow(ctx, children) as projection:
         if not ctx.read_only:
@@ -411,7 +425,7 @@ async def _follow(ctx: DatabaseContext, children: Sequence[ChildDeclaration]) ->
 
 
 def _deleted_children(ctx: DatabaseContext) -> Sequence[ChildDeclaration]:
-    # Without the ControlPlane, keep the generator until the last stage, because it has OpenBao's address for a retry.
+    # Without the ControlPlane, keep the generator until the end, because it has OpenBao's address for a retry.
     return (DATABASES,) if ctx.plane_is_gone else (GENERATORS, DATABASES)
 
 

@@ -5,26 +5,23 @@ from dataclasses import replace
 from typing import Any
 
 from activities.api.children import parse_generation
-from activities.api.declaration import Identity, OrderKind, own_claim
+from activities.api.declaration import (
+    AccessCutoff,
+    ConditionType,
+    Identity,
+    NextRotation,
+    OrderKind,
+    Removal,
+    RetentionCheck,
+    Rotation,
+    own_claim,
+)
 from activities.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, SECRET
 from activities.api.order import OrderRef
 from activities.api.payloads import ObservedOrder
 from activities.api.references import Spec
 from activities.api.removal import Keeps
 from activities.api.requests import LiveCredential
-from activities.api.steps import (
-    RELEASE_CLAIMS,
-    AccessCutoff,
-    Compensation,
-    ConditionType,
-    Delete,
-    Lookup,
-    NextRotation,
-    Removal,
-    Rotation,
-    Stage,
-    Step,
-)
 from activities.api.verdict import Verdict
 from activities.delivery import backup
 from activities.delivery.removal import BACKUPS
@@ -62,33 +59,13 @@ def _expected_children_filter(ref: OrderRef, order: ObservedOrder) -> Keeps:
     return lambda name: users.includes(parse_generation(name.removeprefix(prefix).rpartition("-v")[2]))
 
 
-_VHOST = ConditionType(
+VHOST_READY = ConditionType(
     reasons.VHOST_READY, metric="RabbitMQVhostProvision", error=reasons.ERROR, collision=reasons.COLLISION
 )
-_DELIVERY = ConditionType(
+DELIVERY_READY = ConditionType(
     backup.DELIVERY_READY, metric="RabbitMQVhostDelivery", error=backup.DELIVERY_ERROR, collision=reasons.COLLISION
 )
-PROVISION = Step("provision_vhost", "provision the vhost of {order}", _VHOST)
-DELIVER = Step("deliver_vhost", "deliver the transport URL of {order}", _DELIVERY)
-HAS_VHOST = Lookup("does the broker have a vhost of this order?")
-REMOVE_USERS = Stage("remove all users from the broker")
-REMOVE_VHOST = Stage("give the Vhost the order's policy, and delete it")
-# After a collision, the vhost and the broker's users belong to the other order, so only children are deleted.
-DELETE_USERS = Compensation(
-    "delete_vhost_users",
-    "delete the users in the broker",
-    (REMOVE_USERS,),
-    after_collision=(Delete((PERMISSIONS, USERS)),),
-)
-DELETE_SECRET = Compensation(
-    "delete_vhost_secret", "delete Secret and backup", (Delete((BACKUPS,)), Delete((SECRETS, DELIVERED_SECRET)))
-)
-DROP_OR_RETAIN = Compensation(
-    "drop_or_retain_vhost",
-    "apply the deletion policy",
-    (REMOVE_VHOST, RELEASE_CLAIMS),
-    after_collision=(RELEASE_CLAIMS,),
-)
+HAS_VHOST = RetentionCheck()
 ROTATION = Rotation("request_vhost_user", next_rotation=_next_rotation)
 CUT_OFF_USERS = AccessCutoff(
     "delete its RabbitMQ users",
@@ -112,7 +89,7 @@ KIND = OrderKind(
     spec=RabbitMQVhostSpec,
     reasons=reasons,
     plane=bus.PLANE_USE,
-    steps=(PROVISION, DELIVER),
+    conditions=(VHOST_READY, DELIVERY_READY),
     children=(BACKUPS, USERS, PERMISSIONS, VHOSTS, SECRETS, DELIVERED_SECRET),
     identity=Identity(
         marks=topology.marks,
@@ -126,8 +103,8 @@ KIND = OrderKind(
     ),
     removal=Removal(
         "remove_vhost",
-        (DELETE_USERS, DELETE_SECRET, DROP_OR_RETAIN),
         deletes="the order's RabbitMQ users and, if its deletionPolicy is Delete, the vhost and its messages",
+        by_name=True,
     ),
     rotation=ROTATION,
     credential=_live_credential,

@@ -15,21 +15,22 @@ from activities.api.lockout import Lockout
 from activities.api.naming import CLAIMS, PREFIX
 from activities.api.removal import LockoutProgress, RemovalDecision, decide_removal, progress_from_removal
 from activities.api.verdict import not_ready
+from activities.delivery.removal import BACKUPS
+from activities.delivery.secret import DELIVERED_SECRET
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
 from activities.engine.projection import Projection
+from activities.engine.steps import compensation, implements
+from activities.engine.teardown import delete_children
 from activities.kinds.rabbitmqvhost import kind, reasons, removal
 from activities.kinds.rabbitmqvhost.bus import BrokerReport
 from activities.kinds.rabbitmqvhost.steps import broker, children, retention
 from activities.kinds.rabbitmqvhost.steps.broker import BrokerLookupError
-from activities.kinds.rabbitmqvhost.topology import KINDS, PERMISSIONS, TAG, USER, USERS, Topology
+from activities.kinds.rabbitmqvhost.topology import KINDS, PERMISSIONS, SECRETS, TAG, USER, USERS, Topology
 
 _log = logging.getLogger(__name__)
 
 
 # -- removal -----------------------------------------------------------------------------------------------------------
-# The stages that remove a RabbitMQVhost from its broker.
-#
 # Another order can have the same vhost name, and on a target cluster the tenant writes the status. So `status.vhost`
 # never suffices to change a vhost. It counts only together with a child, or with the owner tag and a claim.
 
@@ -40,30 +41,26 @@ _TRACELESS_WAIT = timedelta(minutes=5)
 """How long an order without a child, a Secret or a vhost in its status waits for a broker that does not answer."""
 
 
-@implements(kind.REMOVE_USERS)
-async def remove_users(ctx: StepContext) -> RemovalDecision:
+@compensation(kind.KIND, "delete the users in the broker")
+async def delete_vhost_users(ctx: StepContext) -> RemovalDecision:
+    if ctx.has_collided:
+        # The vhost and the broker's users belong to the other order, so only children are deleted.
+        return await delete_children(ctx, PERMISSIONS, USERS)
     return await delete_broker_users(ctx, is_teardown=True)
 
 
-async def delete_broker_users(ctx: StepContext, *, is_teardown: bool) -> RemovalDecision:
-    """Removes all users of the order, and waits until all replicas of the broker are ready."""
-
-    def decide(topology: Topology, report: BrokerReport | None, observed: Observed) -> RemovalDecision:
-        if report is None:
-            return decide_removal((PERMISSIONS, USERS), ctx.marks, ctx.inputs.plane, observed)
-        # The teardown needs the Vhost object to delete the vhost, or to tag it.
-        needs_child = is_teardown and (_drops_vhost(ctx) or bool(topology.missing_tags(report.tags or ())))
-        was_provisioned = _reports_vhost(ctx) and _has_children(ctx, observed)
-        recreating = removal.decide_lost_vhost(topology, report, observed, was_provisioned=was_provisioned)
-        if needs_child and recreating:
-            return recreating
-        return removal.decide_users(topology, (), report, observed)
-
-    return await _remove(ctx, decide, needs_all_replicas=True, retains=is_teardown and not _drops_vhost(ctx))
+@compensation(kind.KIND, "delete Secret and backup")
+async def delete_vhost_secret(ctx: StepContext) -> RemovalDecision:
+    if (removal := await delete_children(ctx, BACKUPS)).is_pending:
+        return removal
+    return await delete_children(ctx, SECRETS, DELIVERED_SECRET)
 
 
-@implements(kind.REMOVE_VHOST)
-async def remove_vhost(ctx: StepContext) -> RemovalDecision:
+@compensation(kind.KIND, "apply the deletion policy")
+async def drop_or_retain_vhost(ctx: StepContext) -> RemovalDecision:
+    """Gives the Vhost the order's policy, and deletes it."""
+    if ctx.has_collided:
+        return RemovalDecision()
     drop = _drops_vhost(ctx)
     has_record = _reports_vhost(ctx) and not await _lacks_claim(ctx)
     stays = ""
@@ -90,6 +87,23 @@ async def remove_vhost(ctx: StepContext) -> RemovalDecision:
         )
         _log.warning(text, stays, stays, extra=ctx.log)
     return decision
+
+
+async def delete_broker_users(ctx: StepContext, *, is_teardown: bool) -> RemovalDecision:
+    """Removes all users of the order, and waits until all replicas of the broker are ready."""
+
+    def decide(topology: Topology, report: BrokerReport | None, observed: Observed) -> RemovalDecision:
+        if report is None:
+            return decide_removal((PERMISSIONS, USERS), ctx.marks, ctx.inputs.plane, observed)
+        # The teardown needs the Vhost object to delete the vhost, or to tag it.
+        needs_child = is_teardown and (_drops_vhost(ctx) or bool(topology.missing_tags(report.tags or ())))
+        was_provisioned = _reports_vhost(ctx) and _has_children(ctx, observed)
+        recreating = removal.decide_lost_vhost(topology, report, observed, was_provisioned=was_provisioned)
+        if needs_child and recreating:
+            return recreating
+        return removal.decide_users(topology, (), report, observed)
+
+    return await _remove(ctx, decide, needs_all_replicas=True, retains=is_teardown and not _drops_vhost(ctx))
 
 
 async def _tag_unchecked(ctx: StepContext) -> None:
@@ -124,7 +138,7 @@ async def _lacks_claim(ctx: StepContext) -> bool:
 async def _remove(
     ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool = False, retains: bool = False
 ) -> RemovalDecision:
-    """Runs one stage of the removal with the broker's answers, and waits while the broker does not answer.
+    """Runs one part of the removal with the broker's answers, and waits while the broker does not answer.
 
     The broker is asked even if the order has no child and no status, because both can be lost. If the plane or the
     RabbitmqCluster is gone, waiting would never end, so the children are deleted without answers.

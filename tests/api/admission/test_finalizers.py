@@ -11,7 +11,7 @@ from activities.api.controlplane import PAUSED
 from activities.api.naming import FIELD_MANAGER
 from tests.api.admission.api import plural_path
 from tests.support.admission.definitions import policies
-from workflows.registry import REGISTRY
+from tests.support.registry import REGISTRY
 
 OURS, FOREIGN = REGISTRY["KeystoneUser"].finalizer, "example.org/audit"
 MERGE = "application/merge-patch+json"

@@ -11,7 +11,7 @@ from tests.api.admission.api import Api, plural_path
 from tests.api.admission.test_corpus import DRY
 from tests.support.admission.corpus import all_cases
 from tests.support.admission.mutations import mutations
-from workflows.registry import REGISTRY
+from tests.support.registry import REGISTRY
 
 
 @pytest.mark.parametrize("kind", [kind for kind in REGISTRY if kind.on_targets], ids=lambda kind: kind.name)

@@ -18,12 +18,12 @@ from activities.clients.kube.cluster import Object
 from deploy.local import kube
 from deploy.local.parts import temporal
 from tests.support.cli_runner import cli
+from tests.support.registry import REGISTRY
 from tests.support.waiting import until
 from tests.support.world import World
 from worker.cli.cluster.clients import CliClients, CommandLineSettings
 from worker.cli.explain import report as explain
 from worker.cli.explain import runs
-from workflows.registry import REGISTRY
 
 
 async def credential(world: World) -> OrderRef:

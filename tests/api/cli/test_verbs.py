@@ -27,11 +27,11 @@ from deploy.local.parts import temporal
 from tests import ROOT
 from tests.support.cli_runner import cli, environment
 from tests.support.command_line import closed_port
+from tests.support.registry import REGISTRY
 from tests.support.waiting import until
 from tests.support.world import REGISTRATIONS, TARGET, World
 from worker.cli.cluster.clients import CliClients, CommandLineSettings
 from worker.cli.explain import report as explain
-from workflows.registry import REGISTRY
 
 RBAC = "rbac.authorization.k8s.io"
 

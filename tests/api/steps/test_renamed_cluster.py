@@ -18,9 +18,9 @@ from activities.kinds.keystoneproject import reasons
 from deploy.local import kube
 from tests import ROOT
 from tests.support import pages
+from tests.support.registry import REGISTRY
 from tests.support.tenants import encoded
 from tests.support.world import TARGET, World, run
-from workflows.registry import REGISTRY
 
 pytestmark = pytest.mark.real_server
 

@@ -26,13 +26,13 @@ from activities.api.order import OrderRef
 from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube
 from tests.support import reference_orders as given
+from tests.support.registry import REGISTRY
 from tests.support.tenants import CREDENTIAL, PROJECT, READY, ROLE, USER, Order, Tenant, encoded
 from tests.support.waiting import until
 from tests.support.watcher.place import RATES, Mine, operator, quiet, watching
 from tests.support.watcher.running import running
 from tests.support.world import TARGET
 from watcher.engine import Engine
-from workflows.registry import REGISTRY
 
 pytestmark = pytest.mark.real_server
 

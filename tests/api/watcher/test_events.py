@@ -20,6 +20,7 @@ from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import connect_management
 from deploy.local import kube
 from deploy.local.part import Stack
+from tests.support.registry import REGISTRY
 from tests.support.waiting import until
 from tests.support.watcher.objects import Object
 from tests.support.watcher.place import PLANE_NAMESPACE, Mine, Place, operator, place_on, quiet, watching, woken
@@ -27,7 +28,6 @@ from watcher.checks import check_cluster
 from watcher.leader import Leader
 from watcher.settings import WatcherSettings
 from worker.runtime.startup import CannotStart
-from workflows.registry import REGISTRY
 
 EDGE = "edge-1"
 

@@ -14,11 +14,11 @@ from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import connect_management
 from deploy.local import kube, pki
 from deploy.local.part import Stack
+from tests.support.registry import REGISTRY
 from worker import checks
 from worker.checks import REFERENCE_LEASE, check_cluster
 from worker.runtime.startup import CannotStart
 from worker.settings import WorkerSettings
-from workflows.registry import REGISTRY
 
 NAMESPACE = "c5c3-system"
 LEASES = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases"

@@ -19,8 +19,8 @@ from deploy.local.parts import openbao, operator
 from deploy.local.parts.crds import load
 from tests.support.audit import Request, requests
 from tests.support.deploy.helm import DEPLOY
+from tests.support.registry import REGISTRY
 from tests.support.stack.stage import was_provoked
-from workflows.registry import REGISTRY
 
 pytestmark = pytest.mark.timeout(1800)
 

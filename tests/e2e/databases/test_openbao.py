@@ -34,7 +34,7 @@ class Teller:
         self._bao = OpenBaoAddress(server=openbao.url(ground.stage.stack))
 
     def session(self, **other: str) -> AbstractAsyncContextManager[Session]:
-        return self._client.session(self._bao.model_copy(update=other), self._pair, time.monotonic() + 30)
+        return self._client.session(self._bao.model_copy(update=other), self._pair, lambda: time.monotonic() + 30)
 
     def name(self, stem: str) -> str:
         return f"order.{self.ground.namespace}.{unique(stem)}-database"

@@ -67,8 +67,9 @@ async def deleted_after_the_wait_for(order, pod):
     """Moves the end of the deletion's ten minutes into the past, instead of waiting for it."""
     await order.delete()
     await waits_for(order, pod)
-    expired = {"metadata": {"annotations": {"c5c3.io/waits-until": "2000-01-01T00:00:00Z"}}}
-    await order.estate.patch(LEASES, f"{order.prefix}-journal", expired)
+    deleted_at = (await order.live())["metadata"]["deletionTimestamp"]
+    expired = {"metadata": {"annotations": {"c5c3.io/waits-until": deleted_at}}}
+    await order.estate.patch(LEASES, f"{order.prefix}-unrevoked", expired)
     await order.gone(60)
 
 

@@ -14,6 +14,7 @@ from deploy.local.parts import mariadb, openbao
 from tests import ROOT
 from tests.support.command_line import run
 from tests.support.pages import blocks_under
+from tests.support.registry import REGISTRY
 from tests.support.same_prefix import colliding_namespaces
 from tests.support.stack.bystander import accepted, credentials_when_ready, working_throughout
 from tests.support.stack.databases import DATABASES, EXTERNALS, GENERATORS, Database, Estate
@@ -24,7 +25,6 @@ from tests.support.stack.stage import CP, condition, unique, until
 from tests.support.stack.tenants import CHILD_RESOURCES, Tenant
 from tests.support.stack.vhosts import Vhost, needs_broker
 from tests.support.upgrades.installing import RELEASE_0_7, installed
-from workflows.registry import REGISTRY
 
 pytestmark = pytest.mark.timeout(900)
 

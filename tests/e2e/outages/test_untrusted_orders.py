@@ -145,7 +145,7 @@ async def everything(order):
 async def claims(stage):
     leases = await kube.items(stage.stack, "management", LEASES, CP.namespace)
     names = {lease["metadata"]["name"]: lease["spec"].get("holderIdentity") for lease in leases}
-    return {(name, holder) for name, holder in names.items() if not name.endswith("-journal")}
+    return set(names.items())
 
 
 async def credentials_of(orders):

@@ -21,7 +21,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, connect_management
 from activities.clients.openbao.sessions import OpenBao
 from deploy.local import kube
-from tests.support.example_kind import BROKER_USER, FUNCTIONS, KIND, REGISTRY, RESOURCE
+from tests.support.example_kind import BROKER_USER, KIND, REGISTRY, RESOURCE
 from tests.support.stack.stage import Stage, unique
 from tests.support.waiting import until
 from tests.support.watcher.running import running
@@ -140,7 +140,7 @@ async def cluster(real_stack: Stage) -> AsyncIterator[Cluster]:
     await kube.served(real_stack.stack, "management", [each["metadata"]["name"] for each in definitions])
     management = await connect_management(kube.kubeconfig(real_stack.stack, "management"))
     clusters, client = Clusters(management, NO_TARGETS), real_stack.temporal
-    activities = assembly.build_activities(clusters, OpenBao(), REGISTRY, FUNCTIONS)
+    activities = assembly.build_activities(clusters, OpenBao(), REGISTRY)
     async with (
         assembly.build(client, WorkerSettings(task_queue=QUEUE), REGISTRY.workflows, activities),
         running(

@@ -11,7 +11,7 @@ from activities.api.decision import Body, ObjectKey, Observed, WriteOperation, r
 from activities.api.kinds import SECRET, Kind
 from activities.api.meta import Condition
 from activities.api.payloads import ObservedOrder, StepInput
-from activities.keystone import child as manifests
+from activities.keystone.child import import_manifest, managed_manifest
 from activities.keystone.korc import VANISHED
 from tests.support.things import NOW, condition, korc, order, plane, project_manifests, stopped
 
@@ -53,11 +53,11 @@ def live(body: Body) -> Child:
 
 
 def managed(kind: Kind, suffix: str, **resource: Any) -> Child:
-    return found(live(manifests.managed_manifest(CHILDREN, kind, suffix, resource)), **resource)
+    return found(live(managed_manifest(CHILDREN, kind, suffix, resource)), **resource)
 
 
 def imported(kind: Kind, suffix: str, **filter_: Any) -> Child:
-    return found(live(manifests.import_manifest(CHILDREN, kind, suffix, filter_)), **filter_)
+    return found(live(import_manifest(CHILDREN, kind, suffix, filter_)), **filter_)
 
 
 def secret(suffix: str, data: dict[str, str] | None = None) -> Child:

@@ -11,9 +11,9 @@ from activities.api.payloads import ObservedOrder, StepInput
 from activities.keystone.membership import Membership
 from activities.kinds.keystoneproject.spec import KeystoneProjectStatus
 from activities.kinds.keystoneuser.spec import KeystoneUserStatus
+from tests.support.registry import REGISTRY
 from tests.support.tenants import PROJECT, USER
 from tests.support.things import plane
-from workflows.registry import REGISTRY
 
 HOUR = timedelta(hours=1)
 MINIMAL = {"controlPlaneRef": {"name": "cp"}, "userRef": {"name": "shop"}, "projectRef": {"name": "shop"}}

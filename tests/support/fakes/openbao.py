@@ -62,7 +62,11 @@ class FakeOpenBao(OpenBao):
     @asynccontextmanager
     @override
     async def session(
-        self, address: OpenBaoAddress, tls_data: Mapping[str, bytes], until: float, seconds: float | None = None
+        self,
+        address: OpenBaoAddress,
+        tls_data: Mapping[str, bytes],
+        until: Callable[[], float],
+        seconds: float | None = None,
     ) -> AsyncIterator[Any]:
         assert all(tls_data.get(key) for key in ("ca.crt", "tls.crt", "tls.key"))
         self.servers.append(address)
@@ -82,7 +86,7 @@ class FakeOpenBao(OpenBao):
 
     @override
     def _open(
-        self, address: OpenBaoAddress, tls_data: Mapping[str, bytes], until: float, seconds: float
+        self, address: OpenBaoAddress, tls_data: Mapping[str, bytes], until: Callable[[], float], seconds: float
     ) -> OpenBaoConnection:
         connection = _Wire(self, address, seconds, until)
         connection.login(address.mount)
@@ -189,7 +193,7 @@ class _Recorded:
 class _Wire(OpenBaoConnection):
     """The product's connection, with the engine at its other end."""
 
-    def __init__(self, engine: FakeOpenBao, bao: OpenBaoAddress, seconds: float, until: float) -> None:
+    def __init__(self, engine: FakeOpenBao, bao: OpenBaoAddress, seconds: float, until: Callable[[], float]) -> None:
         super().__init__(bao, cast(Any, None), "jwt", seconds, until)
         self._engine = engine
 
@@ -198,7 +202,7 @@ class _Wire(OpenBaoConnection):
         if not self._engine.up:
             raise ConnectionRefusedError("connection refused")
         if latency := self._engine.latency:
-            left = min(seconds, self._until - time.monotonic())
+            left = min(seconds, self._until() - time.monotonic())
             clock.block(max(0, min(latency, left)))
             if left < latency:
                 raise TimeoutError("read timed out")

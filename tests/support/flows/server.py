@@ -22,13 +22,13 @@ from deploy.local.parts.temporal import ONE_PARTITION
 from tests.support.flows.flow import Flow
 from tests.support.flows.gate import Gate
 from tests.support.flows.world import FakeWorld
+from tests.support.registry import with_planes
 from tests.support.sandbox import sandbox
 from tests.support.temporal import NO_TASK_DELAY, temporal_program
 from worker import assembly
 from worker.runtime.telemetry.tracing import Tracing
 from worker.settings import WorkerSettings
 from workflows.lockout.workflow import LockoutRun
-from workflows.registry import with_planes
 
 WORKFLOWS = (*with_planes(()).workflows, LockoutRun)
 _DYNAMIC = (

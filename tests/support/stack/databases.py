@@ -310,7 +310,6 @@ def removed_in(stage: Stage, since: float, name: str) -> list[str]:
         f"{one.verb} {one.resource}"
         for one in requests(stage.stack, "management", since)
         if name in one.name and one.verb in ("delete", "patch") and "status" not in one.resource
-        if not one.name.endswith("-journal")  # only a slow machine has that Lease
     ]
 
 

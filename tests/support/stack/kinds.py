@@ -10,13 +10,13 @@ from functools import partial
 import yaml
 
 from deploy.local import kube
+from tests.support.registry import REGISTRY
 from tests.support.stack.databases import Database, Estate
 from tests.support.stack.entries import catalog_entries
 from tests.support.stack.services import Service, account, catalog, decoded
 from tests.support.stack.stage import CP, Placed, Stage, unique, until
 from tests.support.stack.tenants import CHILD_RESOURCES, Ordered, Tenant
 from tests.support.stack.vhosts import HAS_BROKER, Vhost, bus_of, opens
-from workflows.registry import REGISTRY
 
 DELIVERING = ("KeystoneUser", "KeystoneApplicationCredential", "KeystoneService", "MariaDBDatabase", "RabbitMQVhost")
 

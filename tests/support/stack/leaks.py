@@ -18,9 +18,9 @@ from contextlib import suppress
 from deploy.local import kube
 from deploy.local.files import write_secret
 from deploy.local.parts import openbao
+from tests.support.registry import REGISTRY
 from tests.support.stack.services import decoded
 from tests.support.stack.stage import Stage
-from workflows.registry import REGISTRY
 
 FINDINGS = "leaks"
 """The instance's file of findings, one per line. It exists once a session has searched the instance."""

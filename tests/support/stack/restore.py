@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
+from tests.support.registry import REGISTRY
 from tests.support.stack.backups import Backup
 from tests.support.stack.client import new_database, refreshed, rotated
 from tests.support.stack.entries import Entry, endpoints
@@ -13,7 +14,6 @@ from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP, Stage, unique, until
 from tests.support.stack.tenants import Tenants
 from tests.support.stack.vhosts import Vhost, opens
-from workflows.registry import REGISTRY
 
 
 async def restore_and_delete(

@@ -17,14 +17,14 @@ from activities.engine.context import StepContext
 from activities.engine.errors import StepObsolete
 from tests.support.decisions.objects import ORDER, inputs
 from tests.support.fakes.apiserver import FakeApiServer
-from workflows.registry import REGISTRY
+from tests.support.registry import REGISTRY
 
 
 def context(kind: Kind = KEYSTONE_PROJECT, **order: Any) -> StepContext:
     """Its write guard permits every write. `inputs` describes the arguments."""
     server = FakeApiServer()
     given = inputs(**order).model_copy(update={"ref": ORDER.model_copy(update={"kind": kind.kind})})
-    guard = SimpleNamespace(check=AsyncMock(), check_order=AsyncMock(), seconds_left=15.0, extends_deadline=False)
+    guard = SimpleNamespace(check=AsyncMock(), check_order=AsyncMock(), seconds_left=15.0, is_lockout=False)
     return StepContext(REGISTRY[kind.kind], given, Clusters(server, "clusters"), server, None, None, None, guard)
 
 

@@ -14,6 +14,7 @@ from activities.api.order import OrderRef
 from activities.api.requests import RESYNC_REQUESTED
 from activities.delivery.database_engine import DatabaseTenant
 from tests.support.fakes.keystone_http import KeystoneSession
+from tests.support.registry import with_planes
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from worker.cli.audit import audit, openbao
@@ -21,7 +22,6 @@ from worker.cli.audit.inventory import AuditReport, Problem
 from worker.cli.audit.keystone_state import AcceptedAccess
 from worker.cli.cluster.clients import CliClients, settings
 from worker.cli.keystone import config, login
-from workflows.registry import with_planes
 
 ACCOUNT = {"project": {"name": "billing", "create": True}, "roles": ["member"]}
 

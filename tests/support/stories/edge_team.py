@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from activities.api.kinds import CONTROL_PLANE, SECRET
 from activities.api.order import OrderRef
+from tests.support.registry import REGISTRY
 from tests.support.stories import targets
 from tests.support.stories.snapshots import begun_test
 from tests.support.stories.story import Story, ready
 from tests.support.stories.tenants import Tenants
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER
-from workflows.registry import REGISTRY
 
 DEVS = {"name": "devs", "domainName": "corp"}
 OPS = {"name": "ops", "domainName": "corp"}

@@ -5,8 +5,8 @@ from __future__ import annotations
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
+from tests.support.registry import REGISTRY
 from worker.cli.act import handover
-from workflows.registry import REGISTRY
 
 
 async def hand_over(story, namespace, cluster="", **options):

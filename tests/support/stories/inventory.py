@@ -9,9 +9,9 @@ from activities.api.kinds import SECRET
 from activities.keystone.adoption import INTERIM
 from tests.support.clouds import clouds_in
 from tests.support.fakes.keystone import Refused
+from tests.support.registry import REGISTRY
 from tests.support.stories.databases import Databases
 from tests.support.stories.vhosts import Vhosts
-from workflows.registry import REGISTRY
 
 MARKER = "marker"
 MALFORMED = f"x' {MARKER} ',/../ "

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from activities.api.payloads import RotationRequest
 from activities.api.requests import ROTATE_NOW
+from tests.support.registry import REGISTRY
 from tests.support.world import run
-from workflows.registry import REGISTRY
 
 
 async def live(story, ref):

@@ -18,13 +18,13 @@ from tests.support.clouds import clouds_in
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL, ADMIN_PASSWORD, INSTALLATION, FakeKeystone, Refused
 from tests.support.fakes.routing_korc import AUTHORITY, INTERFACES, RoutingKorc
 from tests.support.fakes.rules import V2_6
+from tests.support.registry import REGISTRY
 from tests.support.runner import Runner
 from tests.support.stories import left_out
 from tests.support.stories.snapshots import begun_test
 from tests.support.stories.story import event, ready
 from tests.support.stories.tenants import Tenants, reported
 from tests.support.world import World
-from workflows.registry import REGISTRY
 
 URL = "https://keystone.example.org/v3"
 MOVED = "https://identity.example.org/v3"

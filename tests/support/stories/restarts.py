@@ -10,7 +10,9 @@ from random import Random
 
 from temporalio.exceptions import ApplicationError
 
+from activities.engine.steps import compensations_of
 from tests.support.fakes.mariadb import Connection
+from tests.support.registry import REGISTRY
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries
 from tests.support.stories.projects import Projects
@@ -19,7 +21,6 @@ from tests.support.stories.services import Services
 from tests.support.stories.story import Story, event
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
-from workflows.registry import REGISTRY
 
 _RESTART = "each teardown restarts after {} activities, and between its turns"
 
@@ -45,7 +46,7 @@ class WithRestarts(Story):
 
             return run
 
-        for name in {compensation.name for kind in REGISTRY for compensation in kind.compensations}:
+        for name in {compensation.name for kind in REGISTRY for compensation in compensations_of(kind)}:
             activities[name] = restarting(activities[name])
 
     async def others_act(self):
@@ -61,7 +62,7 @@ class RestartedDatabases(WithRestarts, Databases):
     async def begins(self):
         await super().begins()
         self.replica = await with_replica(self)
-        activities, name = self.world.steps.activities, REGISTRY[self.kind.kind].compensations[0].name
+        activities, name = self.world.steps.activities, compensations_of(REGISTRY[self.kind.kind])[0].name
         revoke = activities[name]
 
         async def revoke_with_lag(inputs):

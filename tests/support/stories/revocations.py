@@ -15,10 +15,10 @@ from activities.api.kinds import LEASE
 from activities.api.lockout import Lockout, LockoutPhase, lease_name
 from activities.lockout.contract import LeaseRef
 from activities.lockout.steps import LockoutEnforcer, LockoutPassRunner
+from tests.support.registry import REGISTRY
 from tests.support.stories import left_out
 from tests.support.world import run
 from watcher.queue.lockouts import SETTLED_SECONDS
-from workflows.registry import REGISTRY
 
 if TYPE_CHECKING:
     from tests.support.stories.story import Story

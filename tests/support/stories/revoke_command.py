@@ -10,9 +10,9 @@ from activities.api.kinds import LEASE
 from activities.api.lockout import LABELS, Lockout
 from activities.lockout.contract import LeaseRef
 from activities.lockout.steps import LockoutEnforcer, LockoutPassRunner
+from tests.support.registry import REGISTRY
 from tests.support.world import run
 from worker.cli.revoke import revoke
-from workflows.registry import REGISTRY
 
 
 async def command(story, namespace="team-a", **options):

@@ -18,15 +18,14 @@ from functools import cache, partial
 from types import FunctionType
 from typing import Any
 
-from activities.api.declaration import Registry
 from activities.api.kinds import Kind
-from activities.engine.functions import StepFunctions
+from activities.engine.steps import Registry
 from tests.support import clock
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.left_out import LeftOut
 from tests.support.stories.story import Story
 
-_SHARED_TYPES = (Kind, Registry, StepFunctions, LeftOut, ThreadPoolExecutor)
+_SHARED_TYPES = (Kind, Registry, LeftOut, ThreadPoolExecutor)
 """Declarations, which may be compared by identity, and thread pools, which the virtual clock's loop never uses."""
 _shared: dict[int, object] = {}
 

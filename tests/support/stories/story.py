@@ -27,6 +27,7 @@ from activities.keystone.adoption import INTERIM
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.fakes.keystone import INSTALLATION, SOMEBODY, Resource
 from tests.support.kinds import KINDS
+from tests.support.registry import REGISTRY
 from tests.support.services import Registered
 from tests.support.stories import left_out
 from tests.support.stories.real import RealServer
@@ -35,7 +36,6 @@ from tests.support.stories.revocations import Revocations
 from tests.support.world import NAMESPACE, REGISTRATIONS, World
 from worker.cli.restore.inventory import RestoredObjects
 from worker.cli.restore.restore import prepare
-from workflows.registry import REGISTRY
 
 PAUSES = {"": (0, 0), "; 10 s pass": (1, 10), "; a minute passes": (8, 8), "; 10 minutes pass": (4, 150)}
 """Pauses between events: the number of turns and the seconds after each."""

@@ -7,10 +7,10 @@ from temporalio.exceptions import ApplicationError
 
 from activities.api.kinds import CONTROL_PLANE
 from activities.api.order import OrderRef
+from tests.support.registry import REGISTRY
 from tests.support.runner import Runner
 from tests.support.steps.admission import Registered
 from tests.support.stories.databases import Databases
-from workflows.registry import REGISTRY
 
 NAMESPACE = "team-b"
 

@@ -18,12 +18,12 @@ from activities.kinds.mariadbdatabase.spec import REFRESH
 from activities.lockout.contract import LeaseRef
 from activities.lockout.steps import LockoutEnforcer, LockoutPassRunner
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.registry import REGISTRY
 from tests.support.stories.entries import endpoints
 from tests.support.stories.inventory import stem
 from tests.support.stories.story import ready
 from tests.support.stories.targets import NAMESPACE, write
 from tests.support.world import run
-from workflows.registry import REGISTRY
 
 KINDS = {
     "user": "KeystoneUser",

@@ -17,12 +17,12 @@ from activities.clients.kube.cluster import Object
 from tests.support.clouds import clouds_in
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.keystone import ADMIN_PASSWORD, INSTALLATION, Refused, Token
+from tests.support.registry import REGISTRY
 from tests.support.stories import left_out
 from tests.support.stories.snapshots import begun_test
 from tests.support.stories.story import RESTORES, KeystoneStory, Story, event, ready
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, SERVICE, USER, prefix
 from tests.support.world import World
-from workflows.registry import REGISTRY
 
 _PARTS = {"user": USER, "project": PROJECT, "role": ROLE, "credential": CREDENTIAL}
 _NAMES = ("the name of the first user", "that name in capitals", "that name after a space",

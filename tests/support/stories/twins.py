@@ -20,6 +20,7 @@ from activities.api.lockout import Lockout
 from activities.api.order import OrderRef
 from activities.api.requests import ROTATE_NOW
 from activities.lockout.steps import LockoutPassRunner
+from tests.support.registry import REGISTRY
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries
 from tests.support.stories.projects import Projects
@@ -28,7 +29,6 @@ from tests.support.stories.story import Story, event, ready
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import NAMESPACE, run
-from workflows.registry import REGISTRY
 
 _MAIN_CHILDREN = ("project", "user", "service", "assignment", "mint-cloud", "database", "vhost")
 

@@ -12,9 +12,9 @@ import random
 from collections.abc import Awaitable, Callable, Sequence
 from datetime import UTC, datetime, timedelta
 
+from tests.support.registry import REGISTRY
 from tests.support.stories.story import Story, ready
 from watcher.index.statistics import OrderStatistics
-from workflows.registry import REGISTRY
 
 _LONGEST_FAULT = timedelta(hours=6)
 _LEAST_GAP = timedelta(days=2)

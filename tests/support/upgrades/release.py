@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from activities.api.declaration import Registry
+from activities.engine.steps import Registry
+from tests.support.registry import REGISTRY
 from tests.support.upgrades.releases import Later, LaterTeardown
 from worker import __main__ as program
 from worker import assembly
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.keystoneproject.workflow import KeystoneProject
-from workflows.registry import REGISTRY
 
 if __name__ == "__main__":
     assembly.build_id = lambda: "later"

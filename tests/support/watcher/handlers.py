@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Sequence
 from functools import cache
 
-from activities.api.declaration import Registry
 from activities.api.kinds import Kind
 from activities.api.order import OrderRef
+from activities.engine.steps import Registry
+from tests.support.registry import REGISTRY
 from watcher.events.handler import EventHandler
 from watcher.events.mapping import sources_of
 from watcher.index.orders import OrderIndex
-from workflows.registry import REGISTRY
 
 DELETING = "2026-11-30T00:00:00Z"
 FINALIZER = "c5c3.io/keystoneproject-teardown"

@@ -19,6 +19,7 @@ from activities.clients.kube.clusters import connect_management
 from deploy.local import kube
 from deploy.local.part import Stack
 from tests.support.programs import alone
+from tests.support.registry import REGISTRY
 from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, ref
 from tests.support.watcher.running import running
@@ -26,7 +27,6 @@ from watcher.engine import Engine
 from watcher.informer import StreamTimings
 from watcher.queue.signals import Signaller
 from watcher.queue.workqueue import RateLimits
-from workflows.registry import REGISTRY
 
 Object = dict[str, Any]
 T = TypeVar("T")

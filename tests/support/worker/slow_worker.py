@@ -13,10 +13,10 @@ from typing import Any, cast
 
 from temporalio import activity
 
+from tests.support.registry import REGISTRY
 from tests.support.worker.toy import Toy
 from worker import assembly, program
 from worker.__main__ import main
-from workflows.registry import REGISTRY
 
 
 @activity.defn

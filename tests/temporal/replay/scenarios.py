@@ -515,7 +515,7 @@ async def compensates_a_database(flow: Flow) -> None:
     """Is deleted. One compensation waits without blocking, and a later one fails, and is retried."""
     world = flow.world
     world.compensations = {
-        "stop_database_renewal": RemovalOutcome(remaining=("an ExternalSecret to be gone",), blocks_later_stages=False),
+        "stop_database_renewal": RemovalOutcome(remaining=("an ExternalSecret to be gone",), blocks_later=False),
         "drop_or_retain_schema": OpenBaoError("OpenBao answered 403", 403),
     }
     world.delete()

@@ -9,6 +9,7 @@ from temporalio.testing import WorkflowEnvironment
 
 from activities.api.order import OrderRef
 from tests.support.fakes.scripted_apiserver import Watching, ended, gone, refusal, saying, serving
+from tests.support.registry import REGISTRY
 from tests.support.waiting import until
 from tests.support.watcher.objects import order, ref
 from tests.support.watcher.running import running
@@ -16,7 +17,6 @@ from watcher.engine import Engine
 from watcher.informer import StreamTimings
 from watcher.queue.signals import TemporalSignaller
 from watcher.queue.workqueue import RateLimits
-from workflows.registry import REGISTRY
 
 PACE = StreamTimings(first_pause=0.05, longest_pause=0.2)
 

@@ -9,12 +9,12 @@ from temporalio.testing import WorkflowEnvironment
 
 from activities.api.order import OrderRef
 from tests.support.fakes.scripted_apiserver import serving
+from tests.support.registry import REGISTRY
 from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.queue.signals import TemporalSignaller
-from workflows.registry import REGISTRY
 
 DELETING = "2026-11-30T00:00:00Z"
 

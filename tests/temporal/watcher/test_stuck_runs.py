@@ -17,6 +17,7 @@ from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
 from activities.api import search
 from tests.support.fakes.scripted_apiserver import serving
+from tests.support.registry import REGISTRY
 from tests.support.temporal import dev_server
 from tests.support.waiting import until
 from tests.support.watcher.objects import order, ref
@@ -26,7 +27,6 @@ from watcher.queue import recovery, signals
 from watcher.queue.signals import TemporalSignaller
 from worker.cli.doctor import temporal as doctor
 from worker.cli.explain.runs import run_of
-from workflows.registry import REGISTRY
 
 
 class Idle:

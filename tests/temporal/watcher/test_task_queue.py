@@ -6,13 +6,13 @@ from temporalio.client import WorkflowExecutionStatus
 from temporalio.testing import WorkflowEnvironment
 
 from tests.support.fakes.scripted_apiserver import serving
+from tests.support.registry import REGISTRY
 from tests.support.waiting import until
 from tests.support.watcher.objects import order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.queue.signals import TemporalSignaller
 from worker.cli.doctor.temporal import check_other_task_queues
-from workflows.registry import REGISTRY
 
 
 async def test_only_runs_of_our_orders_move_to_the_new_task_queue(temporal_env: WorkflowEnvironment) -> None:

@@ -101,7 +101,7 @@ async def test_requests_to_openbao_are_limited_only_while_it_is_slow(
         server.delay = delay
 
         async def log_in() -> None:
-            async with openbao.session(server.bao, server.pair, time.monotonic() + 60):
+            async with openbao.session(server.bao, server.pair, lambda: time.monotonic() + 60):
                 pass
 
         async with crowd(temporal_env, log_in, ORDERS - SHARE if delay else ORDERS) as results:

@@ -8,12 +8,13 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from activities.api.kinds import CONTROL_PLANE
 from activities.api.payloads import RemovalOutcome, StepInput
 from activities.clients.errors import OpenBaoError
+from activities.engine.steps import compensations_of
 from activities.kinds.mariadbdatabase.kind import KIND
 from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.world import PLANE_KEY
 from workflows.schedule import RunState
 
-NAMES = REVOKE, STOP, DROP, SECRET = tuple(compensation.name for compensation in KIND.compensations)
+NAMES = REVOKE, STOP, DROP, SECRET = tuple(compensation.name for compensation in compensations_of(KIND))
 
 
 async def scheduled(flow):
@@ -41,7 +42,7 @@ async def test_each_compensation_is_an_activity_with_its_summary(serve):
     async with serve(DatabaseWorld("compensated")) as flow:
         await delete(flow)
         await flow.ended()
-        assert await scheduled(flow) == [(each.name, each.summary, (each.name,)) for each in KIND.compensations]
+        assert await scheduled(flow) == [(each.name, each.summary, (each.name,)) for each in compensations_of(KIND)]
 
 
 async def test_retry_of_a_failed_compensation_is_one_activity_that_repeats_the_earlier_ones(serve):
@@ -62,7 +63,7 @@ async def test_retry_of_a_failed_compensation_is_one_activity_that_repeats_the_e
 
 async def test_compensation_that_does_not_block_holds_the_finalizer_and_is_named_by_the_poll(serve):
     world = DatabaseWorld("waiting-renewal")
-    world.compensations = {STOP: RemovalOutcome(remaining=("an ExternalSecret",), blocks_later_stages=False)}
+    world.compensations = {STOP: RemovalOutcome(remaining=("an ExternalSecret",), blocks_later=False)}
     async with serve(world) as flow:
         await delete(flow)
         poll = await flow.settled()
@@ -111,5 +112,5 @@ async def test_result_of_another_release_does_not_release_the_finalizer(serve, n
 
 
 def test_unfinished_result_has_the_keys_that_a_workflow_of_0_9_reads():
-    outcome = RemovalOutcome(remaining=("a user",), blocks_later_stages=False).model_dump(by_alias=True)
+    outcome = RemovalOutcome(remaining=("a user",), blocks_later=False).model_dump(by_alias=True)
     assert (outcome["left"], outcome["held"], outcome["blocks"]) == (("a user",), (), False)

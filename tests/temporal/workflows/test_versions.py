@@ -27,6 +27,7 @@ from temporalio.testing import WorkflowEnvironment
 
 from tests.support.flows.flow import Flow
 from tests.support.flows.world import FakeWorld, waiting
+from tests.support.registry import REGISTRY
 from tests.support.upgrades.releases import Later, LaterTeardown
 from tests.support.waiting import until
 from worker import assembly, versions
@@ -34,7 +35,6 @@ from worker.encryption import NONE
 from worker.runtime.telemetry.providers import CoreMetrics
 from worker.runtime.temporal import data_converter
 from worker.settings import WorkerSettings
-from workflows.registry import REGISTRY
 
 FIRST = REGISTRY.workflows
 LATER = (Later, LaterTeardown)

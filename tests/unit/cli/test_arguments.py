@@ -14,12 +14,12 @@ import yaml
 from click.testing import CliRunner
 
 from activities.kinds.registry import ALL_KINDS
+from tests.support.registry import with_planes
 from worker.cli import FILES, arguments, commands
 from worker.cli.__main__ import main
 from worker.cli.arguments import Selection
 from worker.cli.cluster.clients import CliClients, settings
 from worker.cli.verbs import ClusterCommand
-from workflows.registry import with_planes
 
 VERBS = ("explain", "describe", "wait", "credentials", "resync", "rotate", "refresh")
 

@@ -10,13 +10,13 @@ from activities.api import kinds
 from activities.api.openbao import ENGINE
 from activities.api.order import OrderRef
 from activities.kinds.mariadbdatabase.manifests import role_name
+from tests.support.registry import REGISTRY
 from tests.support.stories.audited import AuditedTenant
 from tests.support.stories.databases import Databases
 from tests.support.stories.known import in_memory
 from tests.support.stories.targets import NAMESPACE, assign, on_target, register, set_uid, turns, write
 from worker.cli.audit import openbao
 from worker.cli.audit.inventory import Problem, read_inventory
-from workflows.registry import REGISTRY
 
 database_test = in_memory(Databases)
 keystone_test = in_memory(AuditedTenant)

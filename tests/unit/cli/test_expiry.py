@@ -19,6 +19,7 @@ from activities.clients.kube.cluster import Object
 from tests.support.command_line import given_options
 from tests.support.expiry import DAY, HOUR, START, credential, with_status
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.registry import REGISTRY, with_planes
 from worker.cli.act import pause
 from worker.cli.arguments import OrderName
 from worker.cli.cluster.orders import Order, order_of
@@ -27,7 +28,6 @@ from worker.cli.doctor.check import Check
 from worker.cli.explain import printing, report
 from worker.cli.plane import assign
 from worker.cli.plane.assignment_editor import Change, EditEffect
-from workflows.registry import REGISTRY, with_planes
 
 KIND = REGISTRY["KeystoneApplicationCredential"]
 FROZEN = "NamespaceNotAssigned"

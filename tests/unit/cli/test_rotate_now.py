@@ -9,13 +9,13 @@ from unittest import mock
 import pytest
 
 from activities.api.kinds import KORC_APPLICATION_CREDENTIAL
+from tests.support.registry import REGISTRY
 from tests.support.stories.first_order import lose
 from tests.support.stories.leaks import rotate_now
 from tests.support.stories.rotation import holder
 from tests.support.stories.tenants import story_test
 from worker.cli.act import rotate
 from worker.cli.output.errors import CommandError
-from workflows.registry import REGISTRY
 
 
 async def started(story, ref):

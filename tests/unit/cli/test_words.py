@@ -22,6 +22,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig
 from tests.support.order_summaries import order, raw
+from tests.support.registry import REGISTRY
 from worker.cli.__main__ import main
 from worker.cli.cluster import kubeconfig, orders, rotations
 from worker.cli.cluster.clients import CliClients, settings
@@ -30,7 +31,6 @@ from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
 from worker.cli.doctor.permissions import Permission, needed_on_management, needed_on_target
 from worker.cli.explain import printing, remedies, report
 from worker.cli.listing import listing
-from workflows.registry import REGISTRY
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 REMEDIES = [row for chapter in remedies.chapters() for table in chapter.tables for row in table.reasons.values()]
@@ -119,7 +119,7 @@ def test_child_states_are_shown_with_their_controllers_messages() -> None:
 
 @pytest.mark.parametrize("kind", ["keystoneproject", "keystoneservice", "mariadbdatabase"])
 def test_every_failure_reason_has_a_remedy(kind: str) -> None:
-    module = importlib.import_module(f"workflows.{kind}.reasons")
+    module = importlib.import_module(f"activities.kinds.{kind}.reasons")
     names = {name: value for name, value in vars(module).items() if name.isupper() and isinstance(value, str)}
     bad = {value for name, value in names.items() if any(word in name for word in UNTRUE) and "DECLARED" not in name}
     assert len(bad) > 4

@@ -15,7 +15,7 @@ from activities.clients.kube.cluster import Object
 from deploy.local.parts.crds import load
 from tests.support.admission.corpus import Case, all_cases
 from tests.support.admission.definitions import DEPLOY, definitions
-from workflows.registry import REGISTRY
+from tests.support.registry import REGISTRY
 
 DEFINITIONS = {d["metadata"]["name"]: d for d in definitions()}
 RIGHTS = [DEPLOY / "rbac" / f"{cluster}.yaml" for cluster in ("management", "target")]

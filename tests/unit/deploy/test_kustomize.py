@@ -12,7 +12,7 @@ from activities.api.references import name_at
 from deploy.local import kube
 from tests import ROOT
 from tests.support.deploy import recipes
-from workflows.registry import REGISTRY
+from tests.support.registry import REGISTRY
 
 COMPONENT = ROOT / "deploy" / "kustomize"
 BY_NAME = [reference for kind in REGISTRY for reference in kind.references if not reference.target_fields]

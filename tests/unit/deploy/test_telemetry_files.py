@@ -7,10 +7,10 @@ import re
 
 from activities.lockout import contract
 from tests.support.deploy.telemetry_files import DASHBOARD, RUNBOOK, alerts, dashboard, documented, named_in
+from tests.support.registry import REGISTRY, with_planes
 from watcher.index.statistics import reasons_of
 from worker.cli.doctor.planes import PROBE_DEADLINE
 from worker.cli.explain.remedies import chapters
-from workflows.registry import REGISTRY, with_planes
 
 ENTRIES = re.findall(r"^## (\w+)$", RUNBOOK.read_text(), re.MULTILINE)
 

@@ -22,11 +22,11 @@ from deploy.local.parts.crds import load
 from deploy.openbao.__main__ import parser
 from tests import ROOT
 from tests.support.deploy.telemetry_files import alerts, documented
+from tests.support.registry import REGISTRY
 from watcher.settings import WatcherSettings
 from worker import assembly
 from worker.cli.__main__ import main
 from worker.settings import WorkerSettings
-from workflows.registry import REGISTRY
 
 FORMS = {
     "": "",

@@ -6,7 +6,7 @@ import pytest
 
 from tests.scale.report import Figure, report
 from tests.scale.site import specs
-from workflows.registry import REGISTRY
+from tests.support.registry import REGISTRY
 
 
 def test_scale_benchmark_covers_every_kind_except_vhost_catalog_entry_and_rotation() -> None:

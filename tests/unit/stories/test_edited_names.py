@@ -9,13 +9,13 @@ from activities.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, S
 from activities.keystone.adoption import KEYSTONE_ID
 from activities.keystone.updates import ORDERED_NAME
 from tests.support.fakes.keystone import INSTALLATION
+from tests.support.registry import REGISTRY
 from tests.support.stories.entries import endpoints
 from tests.support.stories.known import in_memory
 from tests.support.stories.projects import Projects
 from tests.support.stories.story import ready
 from tests.support.stories.targets import forged_deletion, on_target, passes, set_uid, write
 from tests.support.stories.tenants import reported
-from workflows.registry import REGISTRY
 
 
 class Case(NamedTuple):

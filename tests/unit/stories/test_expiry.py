@@ -9,10 +9,10 @@ import pytest
 from activities.api.kinds import SECRET
 from activities.api.order import OrderRef
 from activities.delivery.expiry import Expiry, expiry_of
+from tests.support.registry import REGISTRY
 from tests.support.stories.rotation import KINDS, account, generation, holder, logs_in, rotate
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, story_test
-from workflows.registry import REGISTRY
 
 DAY = 86400
 

@@ -9,11 +9,11 @@ import pytest
 from activities.api.kinds import NAMESPACE
 from activities.api.verdict import Outcome
 from activities.keystone.revocation import REVOKES
+from tests.support.registry import REGISTRY
 from tests.support.stories.tenants import story_test
 from tests.support.world import run
 from worker.cli.cluster import orders
 from worker.cli.doctor import orders as deletions
-from workflows.registry import REGISTRY
 
 
 async def force_delete_namespace(story):

@@ -11,8 +11,8 @@ from activities.api.meta import Meta
 from activities.api.order import OrderRef
 from tests.support import clock, world
 from tests.support.fakes.rules import V2_6
+from tests.support.registry import REGISTRY
 from tests.support.stories.databases import Databases
-from workflows.registry import REGISTRY
 
 NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "name": "team-a", "uid": "n"}
 CONTROLLER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "theirs", "uid": "c", "controller": True}

@@ -5,6 +5,7 @@ from temporalio.exceptions import ApplicationError
 
 from activities.api.kinds import KORC_PROJECT, KORC_USER
 from activities.api.naming import ownership_labels
+from tests.support.registry import REGISTRY
 from tests.support.stories import targets
 from tests.support.stories.edge_team import (
     ANN,
@@ -21,7 +22,6 @@ from tests.support.stories.edge_team import (
 )
 from tests.support.stories.tenants import reported
 from tests.support.tenants import prefix
-from workflows.registry import REGISTRY
 
 
 @pytest.mark.parametrize("action", ["rotation", "deletion", "new order"])

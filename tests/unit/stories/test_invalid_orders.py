@@ -12,6 +12,7 @@ from temporalio.exceptions import ApplicationError
 from activities.api.kinds import CONTROL_PLANE, KORC_ENDPOINT, LEASE
 from activities.api.validation import rules
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.registry import REGISTRY
 from tests.support.stories import targets
 from tests.support.stories.database_access import connected
 from tests.support.stories.databases import Databases
@@ -22,7 +23,6 @@ from tests.support.stories.targets import on_target, set_uid, turns, write
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import run
-from workflows.registry import REGISTRY
 
 MARKER = "x' marker, '"
 

@@ -14,6 +14,7 @@ from activities.api.kinds import LEASE, NAMESPACE, SECRET
 from activities.api.requests import LAST_RESYNC, RESYNC_REQUESTED
 from activities.clients.errors import ClusterError
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.registry import REGISTRY
 from tests.support.stories import targets
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.handover_command import hand_over
@@ -28,7 +29,6 @@ from tests.support.world import run
 from worker.cli.doctor import leftovers
 from worker.cli.output.errors import CommandError
 from worker.cli.restore.restore import renew_records
-from workflows.registry import REGISTRY
 
 RECORD = (origin.NAMESPACE_UID, origin.ORDER_UID, origin.RECORDED_AT)
 WITH_DATA = pytest.mark.parametrize("kind", [Databases, Vhosts])

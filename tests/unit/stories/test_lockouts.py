@@ -11,9 +11,11 @@ from activities.api.controlplane import PAUSED
 from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_USER, LEASE
 from activities.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
 from activities.clients.errors import ClusterError
+from activities.engine.steps import steps_of
 from activities.keystone.adoption import is_order_tag
 from activities.lockout.decide import RESTORED_SECONDS
 from tests.support.command_line import given_options
+from tests.support.registry import REGISTRY
 from tests.support.stories.revoke_command import command, followed, one_pass, recorded, revoked, settle, undone
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import roles_of, story_test
@@ -21,7 +23,6 @@ from tests.support.tenants import prefix
 from tests.support.world import run
 from worker.cli.doctor import orders as doctor
 from worker.cli.output.errors import CommandError
-from workflows.registry import REGISTRY
 
 
 async def reasons(story, ref):
@@ -117,7 +118,7 @@ async def test_lockout_is_not_complete_while_a_step_of_an_order_may_still_run(st
         await story.others_act()
     assert {each.what for each in lockout.report.accesses if each.pending} == {"the order"}
 
-    (step,) = REGISTRY[role.kind].steps
+    (step,) = steps_of(REGISTRY[role.kind])
     await run(story.world.steps.activities[step.name], admitted_before)
     await settle(story)
     assert story.keystone.names("RoleAssignment") == []

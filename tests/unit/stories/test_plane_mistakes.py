@@ -12,6 +12,7 @@ from activities.api.controlplane import parse_plane
 from activities.api.kinds import CONTROL_PLANE
 from activities.api.order import OrderRef
 from activities.api.plane_spec import AssignmentFields
+from tests.support.registry import REGISTRY
 from tests.support.stories import revoke_command, targets
 from tests.support.stories.database_access import connected
 from tests.support.stories.databases import Databases
@@ -24,7 +25,6 @@ from tests.support.stories.vhosts import Vhosts
 from tests.support.tenants import PROJECT, USER
 from watcher.index.planes import PlaneViews
 from worker.cli.doctor import assignments
-from workflows.registry import REGISTRY
 
 EDGE = {"name": "edge-1"}
 

@@ -8,6 +8,7 @@ from activities.api.controlplane import PAUSED
 from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT
 from activities.api.requests import LAST_RESYNC
 from activities.keystone.projects import RETENTION_RECORD
+from tests.support.registry import REGISTRY
 from tests.support.stories import targets
 from tests.support.stories.databases import Databases
 from tests.support.stories.edge_team import SHOP, SPECS, team_test
@@ -17,7 +18,6 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, story_test
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import run
-from workflows.registry import REGISTRY
 
 
 async def recreate(story, ref, plane, *, with_finalizer=False, **changes):

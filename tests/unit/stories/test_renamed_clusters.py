@@ -15,6 +15,7 @@ from activities.api.order import OrderRef
 from activities.api.payloads import LifecycleState, PollInput
 from activities.clients.errors import ClusterError
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.registry import REGISTRY
 from tests.support.stories import revoke_command
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries, endpoints
@@ -26,7 +27,6 @@ from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import run, run_attempt
 from worker.cli.output.errors import CommandError
-from workflows.registry import REGISTRY
 
 _PAIR = {"userRef": {"name": "user"}, "projectRef": {"name": "project"}}
 ORDERS = {

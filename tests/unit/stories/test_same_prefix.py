@@ -12,8 +12,10 @@ from activities.api.order import OrderRef
 from activities.api.payloads import MOVED, PollInput, StepInput
 from activities.clients.errors import ClusterError
 from activities.engine.errors import StepObsolete
+from activities.engine.steps import steps_of
 from tests.support import clock
 from tests.support.fakes.rules import V2_6
+from tests.support.registry import REGISTRY
 from tests.support.same_prefix import colliding_namespaces
 from tests.support.stories.databases import Databases
 from tests.support.stories.known import in_memory
@@ -30,7 +32,6 @@ from tests.support.stories.twins import (
 )
 from tests.support.stories.vhosts import Vhosts
 from tests.support.world import retried, run
-from workflows.registry import REGISTRY
 
 OBSTACLES = {Databases: {"databaseName": "twin"}, Vhosts: {}}
 
@@ -147,7 +148,7 @@ def test_order_that_was_admitted_at_the_same_time_stops_before_its_first_write(t
         before = outside_kubernetes(story)
         async with recording_writes(story) as writes:
             with pytest.raises(ApplicationError) as stopped:
-                await retried(story.world.steps.activities[story.declared.steps[0].name], inputs)
+                await retried(story.world.steps.activities[steps_of(story.declared)[0].name], inputs)
         assert (stopped.value.type, writes, outside_kubernetes(story)) == (MOVED, [], before)
         await story.world.reconcile(story.original)
         assert (await reported(story, story.original))[0].endswith("Collision")
@@ -164,7 +165,7 @@ def test_step_that_finds_the_children_of_a_faster_order_does_not_report_them_as_
         inputs = await story.world.inputs(slower)
         await turns(story, faster)
         with pytest.raises(ApplicationError) as stopped:
-            await retried(story.world.steps.activities[REGISTRY[slower.kind].steps[0].name], inputs)
+            await retried(story.world.steps.activities[steps_of(REGISTRY[slower.kind])[0].name], inputs)
         assert stopped.value.type == MOVED
 
     play(kind, test)

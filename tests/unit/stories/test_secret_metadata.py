@@ -8,13 +8,13 @@ from activities.api.requests import ROTATE_NOW
 from activities.clients.errors import ClusterError
 from activities.keystone.logins.passwords import MAYBE_RECORDED
 from tests.support.fakes.keystone import Refused
+from tests.support.registry import REGISTRY
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.world import run
 from worker.cli.cluster.orders import order_of
 from worker.cli.consumers import replaced_at
 from worker.cli.explain.remedies import remedy
-from workflows.registry import REGISTRY
 
 INSTANCE = "app.kubernetes.io/instance"
 OPTIONS = "argocd.argoproj.io/compare-options"

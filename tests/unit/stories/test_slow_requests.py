@@ -4,20 +4,28 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from temporalio import activity
 from temporalio.exceptions import ApplicationError
+from temporalio.service import RPCError, RPCStatusCode
+from temporalio.testing import ActivityEnvironment
 
-from activities.api.kinds import LEASE
+from activities.api.controlplane import PAUSED
+from activities.api.kinds import CONTROL_PLANE, LEASE
 from activities.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
+from activities.api.payloads import LONGEST_SLOW_STEP, START_TO_CLOSE
 from activities.api.requests import ROTATE_NOW
+from activities.api.verdict import Outcome
 from activities.clients.errors import OpenBaoError
 from activities.engine.errors import StepExpired, StepObsolete
 from activities.kinds.mariadbdatabase.delivery import MAY_STAY_OPEN
 from activities.lockout.steps import _LockoutGuard
 from tests.support import clock
 from tests.support.fakes.rules import V2_6
+from tests.support.registry import REGISTRY
 from tests.support.stories.database_access import connected, credential
 from tests.support.stories.databases import Databases
 from tests.support.stories.known import in_memory
@@ -27,7 +35,6 @@ from tests.support.stories.replicas import with_replica
 from tests.support.stories.sample_orders import ORDERS
 from tests.support.stories.story import ready
 from tests.support.world import run, run_attempt
-from workflows.registry import REGISTRY
 
 LATENCIES = pytest.mark.parametrize(("openbao", "api_server"), [(0.35, 0), (1.5, 0), (0, 0.35), (0, 1), (0.7, 0.7)])
 
@@ -79,7 +86,10 @@ async def delete(story, ref):
     await story.world.delete(ref)
     while await story.world.find(ref) is not None:
         with suppress(ApplicationError):
-            await story.world.torn_down(ref)
+            removal = await story.world.torn_down(ref)
+            if removal.remaining:
+                examined = await run(story.world.orders.examine, ref)
+                await story.world.report(ref, examined, Outcome(verdicts=()), "Deletion waits")
         await asyncio.sleep(1)
 
 
@@ -165,7 +175,7 @@ async def test_schema_is_dropped_if_an_attempt_without_the_plane_ends_after_dele
     async def stalling(kind, *args):
         deleted = await delete(kind, *args)
         if kind.kind == "Database":
-            await asyncio.sleep(15)
+            await asyncio.sleep(25)  # Temporal has given up on this attempt by then
         return deleted
 
     async with slowly(story, 0):
@@ -221,26 +231,54 @@ async def interrupted_deletion(story):
 
 
 @in_memory(Databases)
-async def test_slow_deletion_of_a_ready_order_is_reported_and_its_retry_does_not_start_over(story):
+async def test_slow_deletion_of_a_ready_order_is_reported_before_it_goes_on(story):
     assert (await interrupted_deletion(story)).remaining == ("its slow requests to finish",)
     await story.ordering.taken_down(story.ref("one"))
-    assert story.engine.calls.count("revoke") == 2  # the second is for a fetch during the first
+    assert (story.mariadb.schemas, await story.world.leases()) == ({}, [])
 
 
-@pytest.mark.parametrize("change", ["it is old", "it is of other work", "it is unreadable"])
+async def slow_deletion(story):
+    """Starts the teardown of an order that is not Ready. It needs minutes."""
+    await with_replica(story, 3)
+    await connected(story)
+    await story.delete("one")
+    ref = story.ref("one")
+    await story.admin.patch(story.kind, ref.namespace, ref.name, {"status": {"conditions": None}}, sub="status")
+    story.engine.latency = 1
+    return await story.world.removal(ref)
+
+
+@pytest.mark.parametrize("change", ["the order is paused", "the ControlPlane is paused", "the policy is edited"])
 @in_memory(Databases)
-async def test_journal_that_cannot_be_trusted_is_ignored(story, change):
-    await interrupted_deletion(story)
-    (name,) = (each["metadata"]["name"] for each in await story.world.leases() if "journal" in each["metadata"]["name"])
-    annotations = {
-        "it is old": {"c5c3.io/journal-saved-at": "2025-12-31T23:00:00Z"},
-        "it is of other work": {"c5c3.io/journal-of": "deletion of an earlier order"},
-        "it is unreadable": {"c5c3.io/journal": "["},
-    }
-    await story.admin.patch(LEASE, story.plane, name, {"metadata": {"annotations": annotations[change]}})
-    story.engine.calls.clear()
-    await story.ordering.taken_down(story.ref("one"))
-    assert story.engine.calls.count("revoke") == 2
+async def test_slow_step_notices_a_change_when_it_extends_its_deadline(story, change):
+    teardown = asyncio.create_task(run(story.world.steps.remove_database, await slow_deletion(story)))
+    await asyncio.sleep(30)
+    if change == "the policy is edited":
+        await story.edit(story.ref("one"), deletionPolicy="Retain")
+    elif change == "the order is paused":
+        await story.pause("one")
+    else:
+        await story.admin.patch(CONTROL_PLANE, story.plane, "cp", {"metadata": {"annotations": {PAUSED: "true"}}})
+    with pytest.raises(ApplicationError, match=r"paused|has changed"):
+        await asyncio.wait_for(teardown, START_TO_CLOSE.total_seconds())
+    assert story.mariadb.schemas
+
+
+@pytest.mark.parametrize("cause", ["Temporal has ended the attempt", "the workflow allows no more time"])
+@in_memory(Databases)
+async def test_slow_step_keeps_its_deadline_if_another_attempt_could_start(story, cause):
+    inputs = await slow_deletion(story)
+    client = Mock()
+    heartbeat = client.get_async_activity_handle.return_value.heartbeat = AsyncMock()
+    environment = ActivityEnvironment(client)
+    limit = START_TO_CLOSE
+    if cause == "Temporal has ended the attempt":
+        limit = LONGEST_SLOW_STEP
+        heartbeat.side_effect = RPCError("not found", RPCStatusCode.NOT_FOUND, b"")
+    environment.info = replace(environment.info, start_to_close_timeout=limit)
+    with pytest.raises(ApplicationError, match=r"deadline|timed out"):
+        await asyncio.wait_for(environment.run(story.world.steps.remove_database, inputs), 30)
+    assert story.mariadb.schemas
 
 
 @in_memory(Databases)

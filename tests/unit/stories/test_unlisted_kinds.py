@@ -14,6 +14,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from activities.keystone.adoption import INTERIM
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.registry import REGISTRY
 from tests.support.stories.audited import AuditedTenant
 from tests.support.stories.known import in_memory
 from worker.cli.audit.inventory import _RESOURCES, Problem
@@ -22,7 +23,6 @@ from worker.cli.doctor.check import CheckState
 from worker.cli.doctor.installation import check_crds
 from worker.cli.output.errors import CommandError
 from worker.cli.revoke.plan import plan_revocation
-from workflows.registry import REGISTRY
 
 story_test = in_memory(AuditedTenant)
 

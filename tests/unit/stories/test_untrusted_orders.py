@@ -14,6 +14,7 @@ from itertools import product
 import pytest
 
 from activities.api.kinds import SECRET
+from tests.support.registry import REGISTRY
 from tests.support.stories import intruders
 from tests.support.stories.intruders import value_of
 from tests.support.stories.inventory import MALFORMED
@@ -21,7 +22,6 @@ from tests.support.stories.snapshots import run_begun
 from tests.support.stories.story import ready
 from tests.support.stories.teams import EXCLUDES, IMMUTABLE, KINDS, with_prefix_of
 from tests.support.world import definition
-from workflows.registry import REGISTRY
 
 STORIES = {
     "user": (intruders.IntrudedTenants, ()),

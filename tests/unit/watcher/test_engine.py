@@ -18,6 +18,7 @@ from activities.api.kinds import Kind
 from activities.api.order import OrderRef
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import refusal, saying, serving, silent
+from tests.support.registry import REGISTRY
 from tests.support.waiting import until
 from tests.support.watcher.engine import PACE, Rig
 from tests.support.watcher.objects import (
@@ -38,7 +39,6 @@ from watcher.events.mapping import sources_of
 from watcher.health import Health
 from watcher.queue import recovery
 from watcher.queue.signals import SignalNotAccepted
-from workflows.registry import REGISTRY
 
 
 def registration(name: str, url: str, *, created: str = "", **data: str) -> Object:

@@ -167,7 +167,7 @@ def test_only_the_first_process_in_a_pod_gets_its_uid(monkeypatch) -> None:
 def test_pod_uid_is_free_again_once_its_process_has_exited(monkeypatch) -> None:
     uid = str(uuid.uuid4())
     monkeypatch.setenv(lease.UID_VARIABLE, uid)
-    script = "from watcher.standalone import pod; assert pod.claim_uid()"
+    script = "from watcher.standalone import lease; assert lease.claim_uid()"
     subprocess.run([sys.executable, "-c", script], cwd=ROOT, check=True)
     assert lease.claim_uid() == uid
 

@@ -9,13 +9,13 @@ import pytest
 
 from activities.clients.errors import ClusterError
 from tests.support import clock
+from tests.support.registry import REGISTRY
 from watcher.leader import NAME
 from watcher.standalone.checks import OtherInstallations, check_prepared
 from worker.checks import check_cluster
 from worker.runtime.installation import RUN, Installation
 from worker.runtime.startup import CannotStart
 from worker.settings import WorkerSettings
-from workflows.registry import REGISTRY
 
 CHECKS = {
     "prepared": lambda server: check_prepared(server, WorkerSettings(), REGISTRY, ()),

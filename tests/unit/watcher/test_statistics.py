@@ -13,11 +13,11 @@ from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 from activities.api.order import OrderRef
 from tests.support.expiry import DAY, HOUR, SECOND, credential
 from tests.support.pages import documented_reasons
+from tests.support.registry import REGISTRY, with_planes
 from tests.support.telemetry import Told
 from tests.support.watcher.handlers import FINALIZER, House
 from tests.support.watcher.objects import Object, child, order, ref
 from watcher.index.statistics import NOT_OBSERVED, OTHER, OrderStatistics, reasons_of
-from workflows.registry import REGISTRY, with_planes
 
 KIND = "KeystoneProject"
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

@@ -8,6 +8,7 @@ import pytest
 
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import refusal
+from tests.support.registry import REGISTRY
 from tests.support.waiting import until
 from tests.support.watcher.engine import Rig
 from tests.support.watcher.objects import order, ready, ref, with_condition
@@ -18,7 +19,6 @@ from watcher.queue import startup
 from watcher.settings import WatcherSettings
 from worker import checks as worker_checks
 from worker.settings import WorkerSettings
-from workflows.registry import REGISTRY
 
 VHOST = ref("bus").model_copy(update={"kind": "RabbitMQVhost"})
 

@@ -35,8 +35,8 @@ from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.cluster.orders import Order
 from worker.cli.cluster.reads import InvalidPlane, in_batches
 from worker.cli.doctor import leftovers
-from worker.cli.doctor import orders as edited
 from worker.cli.doctor.check import CheckState
+from worker.cli.doctor.orders import detached_orders
 from worker.cli.keystone import config, stored_credential
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.output import show
@@ -304,7 +304,7 @@ class _Audit:
         searched = await leftovers.search(self.clusters, self.registry, existing)
         findings = list(_find_orders_without_children(inventory, planes, self.registry))
         # The comparisons select children by their order's plane, so they miss those of a detached order.
-        detached = await edited.detached_orders(self.clusters.management, self.registry, inventory.by_labels)
+        detached = await detached_orders(self.clusters.management, self.registry, inventory.by_labels)
         for check in (*searched.findings, *detached):
             if check.state is CheckState.FAIL:
                 findings.append(AuditFinding(problem=Problem.LEFT_OVER, text=check.text, remedy=check.remedy))

@@ -13,8 +13,8 @@ from activities.api.controlplane import PLANE_TYPES, ControlPlane
 from activities.api.lockout import Lockout
 from activities.api.naming import keystone_name_key
 from activities.keystone import adoption, korc, messages
-from activities.keystone import findings as keystone_findings
 from activities.keystone.cutoffs import is_created_by_order
+from activities.keystone.findings import OPTIONS, expected_values
 from activities.keystone.projects import allowed_existing_projects
 from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 from activities.kinds.keystoneservice.spec import KeystoneServiceSpec
@@ -323,13 +323,13 @@ def _check_changed_fields(resource_type: str, owned: OwnedChild, row: Row) -> It
     if not korc.is_up_to_date(owned.child):
         # Skip the comparison while K-ORC is still applying a change, because the order's status already shows that.
         return
-    expected = keystone_findings.expected_values(owned.child, region="")
+    expected = expected_values(owned.child, region="")
     # Ignore the region here, because `_check_endpoints` checks it.
     expected.pop("region", None)
     for field, value in expected.items():
         actual = row.get(_KEYSTONE_FIELDS.get(field, field))
         if str(actual or "").strip() != value.strip():
-            option = keystone_findings.OPTIONS.get(field, field)
+            option = OPTIONS.get(field, field)
             text = f"{_describe_resource(resource_type, owned)} now has the {option} {actual!r}"
             remedy = f"openstack {resource_type} set --{option}={quote(value)} {owned.child.status.id}"
             problem = Problem.RENAMED if field == "name" else Problem.CHANGED

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import difflib
 import json
 import re
 import shlex
@@ -59,65 +58,6 @@ async def _existing_namespaces(clusters: Clusters, plane: ControlPlane, prefix: 
         if prefix in matching_entry_names(name, plane.namespace) and (entry := plane.assignment(name, cluster)):
             matches.append(name if entry.namespace == prefix else f"{name} (keeps the entry {entry.namespace})")
     return f"Existing namespaces that match {subject}: {join_truncated(matches, _MOST_LISTED) or 'none'}"
-
-
-# -- quota keys --------------------------------------------------------------------------------------------------------
-# Recognizes misspellings of the common quota keys.
-#
-# Only a service knows all of its keys, because Cinder's volume types and Neutron's extensions add more. So a key that
-# resembles none of the common ones is accepted.
-
-_COMMON = {
-    "compute": ("instances", "cores", "ram", "key_pairs", "metadata_items", "server_groups", "server_group_members"),
-    "volume": ("volumes", "gigabytes", "snapshots", "backups", "backup_gigabytes", "per_volume_gigabytes", "groups"),
-    "network": (
-        "network", "subnet", "subnetpool", "port", "router", "router_route", "floatingip", "security_group",
-        "security_group_rule", "rbac_policy", "trunk",
-    ),
-}  # fmt: skip
-_SYNONYMS = {
-    "compute": {"cpu": "cores", "vcpu": "cores", "memory": "ram", "server": "instances", "propertie": "metadata_items"},
-    "volume": {},
-    "network": {"secgroup": "security_group", "secgrouprule": "security_group_rule"},
-}
-"""Other words for a key, such as the options of `openstack quota set`, in the form that `_stem` returns."""
-_PER_VOLUME_TYPE = re.compile("(volume|gigabyte|snapshot)(s_|s?[-_])(.+)", re.IGNORECASE | re.DOTALL)
-_SIMILARITY = 0.8
-
-
-def with_correct_case(service: str, key: str) -> str:
-    """Returns a common key in lowercase. The name of a volume type keeps its case, and so does any other key."""
-    if key.lower() in _COMMON[service]:
-        return key.lower()
-    if is_per_volume_type(service, key):
-        resource, _, volume_type = key.partition("_")
-        return f"{resource.lower()}_{volume_type}"
-    return key
-
-
-def is_per_volume_type(service: str, key: str) -> bool:
-    """True for a key such as `gigabytes_ssd`, in any case."""
-    match = _PER_VOLUME_TYPE.fullmatch(key)
-    return service == "volume" and match is not None and match[2].lower() == "s_"
-
-
-def correction(service: str, key: str) -> str:
-    """Returns the `SERVICE.KEY` that was probably meant, or an empty string if the key may be correct."""
-    if key in _COMMON[service]:
-        return ""
-    if service == "volume" and (match := _PER_VOLUME_TYPE.fullmatch(key)):
-        meant = f"{match[1].lower()}s_{match[3]}"
-        return "" if meant == key else f"volume.{meant}"
-    for candidate in (service, *_COMMON):
-        stems = {_stem(common): common for common in _COMMON[candidate]} | _SYNONYMS[candidate]
-        if _stem(key) in stems:
-            return f"{candidate}.{stems[_stem(key)]}"
-    similar = difflib.get_close_matches(key.lower(), _COMMON[service], 1, _SIMILARITY)
-    return f"{service}.{similar[0]}" if similar else ""
-
-
-def _stem(key: str) -> str:
-    return re.sub("[-_ ]", "", key.lower()).removesuffix("s")
 
 
 # -- quota URLs --------------------------------------------------------------------------------------------------------

@@ -176,7 +176,7 @@ class CliClients:
         if self._given_registry is not None:
             return self._given_registry[kind]
         with importing():
-            declared: OrderKind = pkgutil.resolve_name(f"workflows.{kind.lower()}.kind:KIND")
+            declared: OrderKind = pkgutil.resolve_name(f"activities.kinds.{kind.lower()}.kind:KIND")
         return declared
 
     async def clusters(self) -> Clusters:

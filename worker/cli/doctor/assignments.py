@@ -32,7 +32,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.keystone import projects
 from activities.keystone.projects import quotas_of_project
 from worker.cli.arguments import QUOTA_SERVICES, similar_quota_service
-from worker.cli.cluster import assignments
+from worker.cli.cluster import assignments, quota_keys
 from worker.cli.cluster.reads import CreatedProject, list_created_projects, unused_overrides
 from worker.cli.doctor.check import Check, fail, warn
 from worker.cli.doctor.stores import AREA
@@ -209,7 +209,7 @@ def _misspelled_limits(plane: ControlPlane) -> list[Check]:
         for field, quotas in {"quotas": entry.quotas, **fields}.items():
             for service, limits in quotas.by_service.items():
                 for key in limits:
-                    if meant := assignments.correction(service, key):
+                    if meant := quota_keys.correction(service, key):
                         places[f"{field}.{service}.{key}", meant].append(qualified_namespace(*entry.place))
     effect = "looks misspelled, which would keep its projects from becoming Ready"
     return [

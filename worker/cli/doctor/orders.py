@@ -32,7 +32,7 @@ from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
 from activities.keystone import catalog, korc
-from activities.keystone import messages as recreate
+from activities.keystone.messages import catalog_removal_instruction
 from activities.kinds.keystoneservice.spec import KeystoneServiceSpec
 from activities.kinds.rabbitmqvhost.spec import CONNECTED_USERS
 from worker.cli import consumers
@@ -411,9 +411,7 @@ async def shared_types(management: Cluster, orders: Sequence[Order]) -> list[Che
         type_ = order.spec["catalog"]["serviceType"]
         if others := catalog.other_services(services[namespace], types.get_all_types(type_), own_id):
             text = f"{order.ref.workflow_id} shares the service type {type_!r} with {catalog.describe(others)}"
-            step = recreate.catalog_removal_instruction(
-                KeystoneServiceSpec.model_validate(order.spec), order.ref.workflow_id
-            )
+            step = catalog_removal_instruction(KeystoneServiceSpec.model_validate(order.spec), order.ref.workflow_id)
             remedy = f"clients might use either service. Unless that is intended, {step}, or remove the other service"
             checks.append(warn(AREA, text, remedy))
     return checks

@@ -22,9 +22,9 @@ from activities.engine.cluster_names import ClusterNames
 from worker.cli.cluster import orders
 from worker.cli.cluster.orders import Order, OrderList
 from worker.cli.cluster.reads import in_batches, list_control_planes
-from worker.cli.doctor import installation as management
 from worker.cli.doctor import permissions, versions
 from worker.cli.doctor.check import Check, catch_check_errors, fail, ok, warn
+from worker.cli.doctor.installation import check_crds
 from worker.runtime.installation import Installation
 
 AREA = "targets"
@@ -165,7 +165,7 @@ async def _check_cluster(
     checks += [_report_missing_namespaces(name, namespace) for namespace in gone]
     live = [namespace for namespace in served if namespace not in gone]
     if live:
-        checks += await management.check_crds(AREA, cluster, registry.definitions(on_target=True), live[0] or "default")
+        checks += await check_crds(AREA, cluster, registry.definitions(on_target=True), live[0] or "default")
     keystones = {plane.keystone_namespace: plane.key for plane in planes if plane.keystone_cluster == name}
     checks += [
         fail(

@@ -13,8 +13,8 @@ from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, is_forbidden
 from worker.cli.cluster.orders import Order
-from worker.cli.doctor import orders as restarts
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
+from worker.cli.doctor.orders import check_restarts
 from worker.cli.output.names import join_truncated
 
 AREA = "orders"
@@ -67,7 +67,7 @@ async def _check_orders(clusters: Clusters, clients: CliClients, namespace: str)
         results.append(
             warn(AREA, f"not Ready: {_join_order_names(waiting)}", f"kubectl get c5c3 -n {namespace} -o wide")
         )
-    results += await restarts.check_restarts(clients, order_list.orders)
+    results += await check_restarts(clients, order_list.orders)
     ready = sum(order.ready for order in order_list.orders)
     return [*results, ok(AREA, f"{ready} of {len(order_list.orders)} orders in {namespace} are Ready")]
 

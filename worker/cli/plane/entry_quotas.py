@@ -13,7 +13,7 @@ from activities.api.naming import keystone_name_key
 from activities.api.plane_spec import AllowedProject, NamespaceAssignment, QuotaValues, parse_entry
 from activities.keystone.projects import allowed_project_named, quotas_of_project
 from worker.cli.arguments import QUOTA_SERVICES, Assignment, Quota
-from worker.cli.cluster import assignments
+from worker.cli.cluster import quota_keys
 from worker.cli.output.errors import CommandError
 from worker.cli.output.names import qualified_namespace
 from worker.cli.plane.quotas import MOST_KEYS, advice_to_omit_limit
@@ -62,7 +62,7 @@ def add(entry: Entry, assignment: Assignment) -> None:
         for quota in assignment.quotas:
             limits = maps.get(quota.service) or {}
             # Accept a value that is stored already, because the command for a missing URL repeats one.
-            meant = assignments.correction(quota.service, quota.key)
+            meant = quota_keys.correction(quota.service, quota.key)
             if meant and limits.get(quota.key) != quota.limit:
                 raise CommandError(
                     f"nothing was changed, because {quota.name} looks misspelled. Did you mean {meant}? If your cloud"
@@ -178,7 +178,7 @@ def _listed_projects(entry: Entry, assignment: Assignment) -> Iterable[str]:
 def _stored_key(entry: Entry, project: str, quota: Quota) -> str:
     """Returns the key under which the quota is stored, or an empty string."""
     limits = _maps(entry, project).get(quota.service) or {}
-    for key in (quota.key, assignments.with_correct_case(quota.service, quota.key)):
+    for key in (quota.key, quota_keys.with_correct_case(quota.service, quota.key)):
         if key in limits:
             return key
     # Only the entry shows whether `=10` in `volume.gigabytes_ssd=10` is a limit or a part of the volume type.

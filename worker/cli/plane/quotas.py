@@ -13,7 +13,7 @@ from collections.abc import Iterable
 import click
 
 from worker.cli.arguments import QUOTA_SERVICES, UNLIMITED, Quota, similar_quota_service
-from worker.cli.cluster import assignments
+from worker.cli.cluster import quota_keys
 
 MOST_KEYS = 64
 HIGHEST_LIMIT = 2**31 - 1
@@ -29,7 +29,7 @@ def parse_quota(text: str) -> Quota:
     if not equals:
         raise click.BadParameter(f"{text!r} is not SERVICE.KEY=LIMIT, as in compute.cores=100.")
     service, key, _ = _parse_name(name, text)
-    return Quota(service, assignments.with_correct_case(service, key), _parse_limit(limit.strip()))
+    return Quota(service, quota_keys.with_correct_case(service, key), _parse_limit(limit.strip()))
 
 
 def parse_quota_name(text: str) -> Quota:
@@ -71,7 +71,7 @@ def _parse_limit(text: str) -> int:
 
 
 def _is_per_volume_type(quota: Quota) -> bool:
-    return "\n" not in quota.key and assignments.is_per_volume_type(quota.service, quota.key)
+    return "\n" not in quota.key and quota_keys.is_per_volume_type(quota.service, quota.key)
 
 
 def advice_to_omit_limit(name: str) -> str:

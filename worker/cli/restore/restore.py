@@ -24,9 +24,19 @@ from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.cluster.reads import Record, in_batches, plane_namespaces, read_records
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
-from worker.cli.restore import inventory as restore_inventory
 from worker.cli.restore import report
-from worker.cli.restore.inventory import RestoredObjects
+from worker.cli.restore.inventory import (
+    RestoredObjects,
+    field_manager_patch,
+    is_unfinished,
+    kept_password_patch,
+    lacks_id,
+    lost_finalizers_patch,
+    new_password_patch,
+    restored_marker_patch,
+    restored_status_patch,
+    withdrawing_login,
+)
 
 # -- installation ------------------------------------------------------------------------------------------------------
 # Checks that the product and K-ORC are stopped, and makes the product check every order at its next start.
@@ -187,17 +197,17 @@ async def prepare(
 ) -> report.RestoreReport:
     """Repairs every child. A refused write is reported, and does not stop the others."""
     repairs: Repairs = [
-        ("logins", restore_inventory.withdrawing_login),
-        ("credentials", restore_inventory.restored_marker_patch),
+        ("logins", withdrawing_login),
+        ("credentials", restored_marker_patch),
         ("statuses", disabling.patch_to_force_reread),
-        ("statuses", partial(restore_inventory.restored_status_patch, inventory=inventory)),
-        ("finalizers", restore_inventory.lost_finalizers_patch),
-        ("finalizers", restore_inventory.field_manager_patch),
+        ("statuses", partial(restored_status_patch, inventory=inventory)),
+        ("finalizers", lost_finalizers_patch),
+        ("finalizers", field_manager_patch),
     ]
     if keep_passwords:
-        repairs.append(("credentials", restore_inventory.kept_password_patch))
+        repairs.append(("credentials", kept_password_patch))
     else:
-        repairs.append(("passwords", restore_inventory.new_password_patch))
+        repairs.append(("passwords", new_password_patch))
     children = inventory.children
     counts: Counter[str] = Counter()
     failed = []
@@ -220,8 +230,8 @@ async def prepare(
         objects=len(children),
         changes=report.RepairCounts(**counts),
         replaced=[report.replaced_project_entry(child) for child in children if ids.is_replaced_project(child)],
-        unfinished=[report.entry(child) for child in children if restore_inventory.is_unfinished(child, inventory)],
-        without_id=[report.without_id(child) for child in children if restore_inventory.lacks_id(child, inventory)],
+        unfinished=[report.entry(child) for child in children if is_unfinished(child, inventory)],
+        without_id=[report.without_id(child) for child in children if lacks_id(child, inventory)],
         failed=failed,
         namespaces=tuple(await renew_records(cluster, dry_run=dry_run)),
     )

@@ -15,11 +15,10 @@ from dataclasses import dataclass, replace
 
 from rich.text import Text
 
-from activities.api.declaration import DeclaredKinds
+from activities.api.declaration import DeclaredKinds, cutoffs_for
 from activities.api.kinds import KORC_PROJECT, LEASE, MARIADB_DATABASE
 from activities.api.lockout import WHOLE_ORDER, AccessEntry, Lockout, LockoutPhase
 from activities.api.meta import Model
-from activities.api.steps import cutoffs_for
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster
 from worker.cli.arguments import MANAGEMENT

@@ -22,8 +22,8 @@ from activities.clients.errors import ClusterError
 from activities.delivery.steps import stores
 from activities.delivery.steps.secrets import with_password
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
 from activities.engine.projection import Projection
+from activities.engine.steps import implements, step
 from activities.keystone.logins import login, passwords
 from activities.keystone.logins.clouds import describe_missing_ca, describe_unreachable_keystone
 from activities.keystone.logins.generations import CredentialTerms
@@ -49,7 +49,7 @@ from activities.kinds.keystoneservice.steps.publish import (
 _log = logging.getLogger(__name__)
 
 
-@implements(kind.PROVISION_ACCOUNT)
+@step(kind.KIND, kind.ACCOUNT_READY, "provision the account of {order}")
 async def provision_account(step_context: StepContext) -> Decision:
     """Checks that the account's names are free, then creates its project, user, password and role assignments."""
     ctx = ServiceContext.from_context(step_context)
@@ -249,7 +249,7 @@ async def _forward_rotation_request(ctx: ServiceContext, user: Child | None) -> 
         await credentials.request_credential(ctx, live.generation)
 
 
-@implements(kind.PROVISION_CREDENTIAL)
+@step(kind.KIND, kind.ACCOUNT_READY, "provision the application credential of {order}")
 async def provision_account_credential(step_context: StepContext) -> Decision:
     """Creates and rotates the account's application credentials, or removes them after a switch to a password."""
     ctx = ServiceContext.from_context(step_context)

@@ -12,9 +12,8 @@ from activities.api.decision import Decision, Observed, parse_child
 from activities.api.kinds import KORC_ROLE_ASSIGNMENT, KORC_SERVICE
 from activities.clients.errors import NotServed
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
-from activities.keystone import catalog as same_type
-from activities.keystone.catalog import describe_regionless_endpoints
+from activities.engine.steps import step
+from activities.keystone.catalog import describe_regionless_endpoints, other_services
 from activities.kinds.keystoneservice import kind, manifests, sweep
 from activities.kinds.keystoneservice.blocks import decide_catalog, warn_about_other_services
 from activities.kinds.keystoneservice.spec import Catalog
@@ -23,7 +22,7 @@ from activities.kinds.keystoneservice.steps.context import CATALOG, ServiceConte
 _TYPES = ServiceTypes()
 
 
-@implements(kind.PROVISION_CATALOG)
+@step(kind.KIND, kind.CATALOG_READY, "provision the catalog of {order}")
 async def provision_catalog(step_context: StepContext) -> Decision:
     """Probes for the service, then creates it and its endpoints."""
     ctx = ServiceContext.from_context(step_context)
@@ -72,4 +71,4 @@ async def _other_services(ctx: ServiceContext, catalog: Catalog, observed: Obser
     # The list is not part of the projection, because no write depends on the children of other orders.
     listed = await ctx.management.list(KORC_SERVICE, ctx.plane.namespace)
     services = (parse_child(KORC_SERVICE, raw) for raw in listed["items"])
-    return same_type.other_services(services, _TYPES.get_all_types(catalog.service_type), own.status.id if own else "")
+    return other_services(services, _TYPES.get_all_types(catalog.service_type), own.status.id if own else "")

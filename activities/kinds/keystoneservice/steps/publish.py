@@ -15,7 +15,7 @@ from activities.clients.kube.cluster import Object
 from activities.delivery.overlap import VALUE
 from activities.delivery.steps.secrets import Values, fingerprints, with_values
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
+from activities.engine.steps import step
 from activities.keystone.logins import condition
 from activities.keystone.logins.clouds import describe_unreadable
 from activities.keystone.logins.condition import leftovers_remark
@@ -29,7 +29,7 @@ from activities.kinds.keystoneservice.steps import context
 from activities.kinds.keystoneservice.steps.context import ServiceContext
 
 
-@implements(kind.PUBLISH)
+@step(kind.KIND, kind.ACCOUNT_READY, "publish the account of {order}")
 async def publish_account(step_context: StepContext) -> Decision:
     ctx = ServiceContext.from_context(step_context)
     decision = await publish(ctx)

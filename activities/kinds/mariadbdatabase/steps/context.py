@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import time
 import uuid
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from enum import StrEnum
-from functools import cached_property, partial
-from typing import Self, TypeVar
+from functools import cached_property
 
 from activities.api.controlplane import ControlPlane
 from activities.api.decision import Decision
@@ -29,7 +26,6 @@ from activities.clients.openbao.stores import openbao_address_in_store
 from activities.delivery.steps.stores import store_fault
 from activities.engine.context import StepContext
 from activities.engine.errors import is_last_attempt
-from activities.engine.journal import Journal
 from activities.kinds.mariadbdatabase import manifests, reasons
 from activities.kinds.mariadbdatabase.manifests import DatabaseOrder
 from activities.kinds.mariadbdatabase.removal import SchemaClaim
@@ -38,43 +34,6 @@ from activities.kinds.mariadbdatabase.sql import SchemaKey
 
 _log = logging.getLogger(__name__)
 
-
-# -- operations --------------------------------------------------------------------------------------------------------
-# The operations that a MariaDBDatabase records in its journal (`activities.engine.journal`).
-
-
-class Operation(StrEnum):
-    """The values are keys in stored journals, so they never change."""
-
-    # The stages of a teardown, and `rotate --now`
-    REVOKE = "revoke"
-    CONFIRM_REVOCATION = "users ended"
-    REVOKE_AGAIN = "revoke again"
-    CONFIRM_ON_SERVERS = "ask the servers"
-    DROP = "DROP"
-    DROP_IF_EMPTY = "DROP_IF_EMPTY"
-    DROP_LOCKED_USERS = "drop the definers"
-    REVOKE_ALL = "revoke all"
-
-    # Their parts
-    REVOKE_ROLE = "revoke the role"
-    DELETE_ROLE = "delete the role"
-    CLOSE_BEFORE = "close first"
-    CLOSE_AFTER = "close afterwards"
-    CHECK = "check"
-    REVOKE_LATE_LEASE = "revoke a late lease"
-    LOCK = "lock"
-    CHECK_AGAIN = "check again"
-    CLOSE = "close"
-    CLOSE_LEFTOVERS = "close leftovers"
-    DROP_SCHEMA = "drop"
-    CHECK_OWNER = "check the owner"
-    DROP_RECREATED_SCHEMA = "drop if empty"
-    CLEAN_UP = "free the name"
-
-
-# -- context -----------------------------------------------------------------------------------------------------------
-# The step context of a MariaDBDatabase, and the helpers that its steps share.
 
 _REQUEST_SECONDS = (START_TO_CLOSE - STEP_DEADLINE).total_seconds()
 """Time left for a request that begins just before the step's deadline."""
@@ -86,7 +45,6 @@ _LOCKOUT_REQUEST_SECONDS = 20.0
 _LOCKOUT_SESSION_SECONDS = 240.0
 """A lockout has no fixed deadline, but its session must end before OpenBao's token expires."""
 
-Result = TypeVar("Result")
 
 _YOUNGEST_REISSUED = timedelta(minutes=10)
 """Minimum age of a client certificate before it is reissued. Orders share it, so one reissue is enough."""
@@ -97,44 +55,11 @@ class DatabaseContext(StepContext):
     """A step context with accessors for a MariaDBDatabase.
 
     openbao_address  OpenBao's address, once the step has read it
-    journal          set by `resuming`, for work that may need several attempts
     is_unproven      the step has found no child that shows that the order has used the schema in its spec
     """
 
     openbao_address: OpenBaoAddress = field(default_factory=OpenBaoAddress)
-    journal: Journal | None = None
     is_unproven: bool = False
-
-    @classmethod
-    async def for_teardown(cls, step_context: StepContext) -> Self:
-        """Returns the context of a compensation. Unless it is read-only, it has the journal that they all share."""
-        ctx = cls.from_context(step_context)
-        return ctx if ctx.read_only else await ctx.resuming("deletion")
-
-    async def resuming(self, purpose: str) -> Self:
-        """Returns the context with the journal of this work."""
-        return replace(self, journal=await self.read_journal(manifests.journal_name(self.inputs.ref), purpose))
-
-    async def once(self, operation: Operation, work: Callable[[], Awaitable[Result]], detail: str = "") -> Result:
-        """Checks the write guard and does the work. With a journal, it does so only once across attempts.
-
-        detail  distinguishes several operations of one type, such as those on each server
-        """
-        if self.journal is not None:
-            return await self.journal.once(f"{operation} {detail}".rstrip(), work)
-        await self.writer.check()
-        return await work()
-
-    async def finish(self, operation: Operation) -> None:
-        """Marks an operation as finished whose parts have run through `once`."""
-        await self.once(operation, partial(asyncio.sleep, 0, True))
-
-    def has_finished(self, operation: Operation) -> bool:
-        return self.journal is not None and operation in self.journal.results
-
-    async def discard_journal(self) -> None:
-        if self.journal is not None:
-            await self.journal.discard()
 
     @cached_property
     def spec(self) -> MariaDBDatabaseSpec:
@@ -143,6 +68,10 @@ class DatabaseContext(StepContext):
     @cached_property
     def status(self) -> MariaDBDatabaseStatus:
         return MariaDBDatabaseStatus.read(self.inputs.order.status)
+
+    @property
+    def is_lockout(self) -> bool:
+        return self.guard is not None and self.guard.is_lockout
 
     @property
     def wanted_schema(self) -> str:
@@ -156,7 +85,7 @@ class DatabaseContext(StepContext):
     @property
     def checking_role_name(self) -> str:
         """The temporary role for a revocation's SQL. A lockout has its own, because it can run beside a teardown."""
-        if self.guard is not None and self.guard.extends_deadline:
+        if self.is_lockout:
             return f"{self.role_name}-lockout"
         return manifests.checking_role_name(self.inputs.ref, self.inputs.order.plane_namespace)
 
@@ -286,15 +215,20 @@ def open_session(
 ) -> AbstractAsyncContextManager[SessionReader]:
     """Logs in to OpenBao. The session's requests end early enough for the step to report a timeout."""
     now = time.monotonic()
-    if ctx.guard is not None and ctx.guard.extends_deadline:
-        return ctx.openbao.session(openbao_address, client, now + _LOCKOUT_SESSION_SECONDS, _LOCKOUT_REQUEST_SECONDS)
-    until = now + max(ctx.seconds_left, 0) + _REQUEST_SECONDS - _MARGIN_SECONDS
-    if not ctx.plane_is_gone:
-        return ctx.openbao.session(openbao_address, client, until)
-    if is_last_attempt():
+    if ctx.is_lockout:
+        return ctx.openbao.session(
+            openbao_address, client, lambda: now + _LOCKOUT_SESSION_SECONDS, _LOCKOUT_REQUEST_SECONDS
+        )
+    if ctx.plane_is_gone and is_last_attempt():
         # Shorten the session, because a slow OpenBao must not block the deletion once the ControlPlane is gone.
-        until = now + SECONDS_WITHOUT_PLANE
-    return ctx.openbao.session(openbao_address, client, until, SECONDS_WITHOUT_PLANE)
+        return ctx.openbao.session(openbao_address, client, lambda: now + SECONDS_WITHOUT_PLANE, SECONDS_WITHOUT_PLANE)
+
+    def until() -> float:
+        # The write guard may extend the deadline during the session. A read-only check has no guard.
+        deadline = time.monotonic() + ctx.guard.seconds_left if ctx.guard else now + STEP_DEADLINE.total_seconds()
+        return max(deadline, now) + _REQUEST_SECONDS - _MARGIN_SECONDS
+
+    return ctx.openbao.session(openbao_address, client, until, SECONDS_WITHOUT_PLANE if ctx.plane_is_gone else None)
 
 
 def cluster_unavailable(condition: str, plane: ControlPlane, error: Exception) -> Decision:

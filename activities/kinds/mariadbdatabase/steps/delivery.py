@@ -18,7 +18,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
+from activities.engine.steps import step
 from activities.kinds.mariadbdatabase import delivery, kind, manifests, reasons
 from activities.kinds.mariadbdatabase.delivery import SecretContent
 from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, cluster_unavailable
@@ -29,7 +29,7 @@ _STATUS_SECONDS = 3.0
 """How long to wait for External Secrets to update `refreshTime` after it has written the Secret."""
 
 
-@implements(kind.DELIVER)
+@step(kind.KIND, kind.DELIVERY_READY, "deliver the credential of {order}")
 async def deliver_database(step_context: StepContext) -> Decision:
     """Writes the credential and the database's address into the Secret beside the order."""
     ctx = DatabaseContext.from_context(step_context)

@@ -37,6 +37,7 @@ _SCHEMA = "c5c3.io/unrevoked-schema"
 _MARIADB = "c5c3.io/mariadb"
 _FETCHED_USER = "c5c3.io/fetched-user"
 _CHILDREN_OF = "c5c3.io/children-of"
+_WAITS_UNTIL = "c5c3.io/waits-until"
 _MISSING_SINCE = "c5c3.io/certificate-missing-since"
 
 
@@ -49,6 +50,7 @@ class TeardownRecord:
     fetched_user   the database user that External Secrets has fetched last
     children_of    the order's uid if it had a Database or a generator. A later order of this name has another uid
     missing_since  since when the users cannot be revoked, because the client certificate for OpenBao is missing
+    waits_until    the end of the wait for a server that has not confirmed the revocation
     """
 
     schema: SchemaName | None = None
@@ -56,6 +58,7 @@ class TeardownRecord:
     fetched_user: bytes = b""
     children_of: str = ""
     missing_since: datetime | None = None
+    waits_until: datetime | None = None
 
 
 async def read_record(ctx: DatabaseContext) -> TeardownRecord | None:
@@ -68,6 +71,7 @@ async def read_record(ctx: DatabaseContext) -> TeardownRecord | None:
         mariadb=annotations.get(_MARIADB, ""),
         children_of=annotations.get(_CHILDREN_OF, ""),
         missing_since=parse_rfc3339(annotations.get(_MISSING_SINCE, "")),
+        waits_until=parse_rfc3339(annotations.get(_WAITS_UNTIL, "")),
     )
     with suppress(ValueError):
         record = replace(record, fetched_user=bytes.fromhex(annotations.get(_FETCHED_USER, "")))
@@ -85,6 +89,7 @@ async def save_record(ctx: DatabaseContext, record: TeardownRecord) -> None:
         _FETCHED_USER: record.fetched_user.hex(),
         _CHILDREN_OF: record.children_of,
         _MISSING_SINCE: rfc3339(record.missing_since) if record.missing_since else "",
+        _WAITS_UNTIL: rfc3339(record.waits_until) if record.waits_until else "",
     }
     uid = await _stored_uid(ctx)
     change: Object = {"metadata": {"uid": uid, "annotations": annotations}}

@@ -14,6 +14,7 @@ from activities.api.conditions import is_reported_true
 from activities.api.decision import Decision, ObjectKey, Observed, fingerprint
 from activities.api.kinds import DATABASE, EXTERNAL_SECRET, LEASE, MARIADB, SECRET
 from activities.api.openbao import CLIENT, OpenBaoAddress, Role
+from activities.api.payloads import OPENBAO
 from activities.api.secret import decode_secret_data
 from activities.api.times import rfc3339
 from activities.clients.errors import ClusterError, OpenBaoError
@@ -24,15 +25,14 @@ from activities.clients.openbao.stores import openbao_address_or_default
 from activities.delivery import database_engine
 from activities.engine.context import StepContext
 from activities.engine.errors import with_status
-from activities.engine.functions import implements
 from activities.engine.projection import Projection
+from activities.engine.steps import step
 from activities.kinds.mariadbdatabase import kind, manifests, provision, reasons, removal, sql
 from activities.kinds.mariadbdatabase.manifests import SCHEMA_HASH
 from activities.kinds.mariadbdatabase.provision import ServerReport
 from activities.kinds.mariadbdatabase.sql import SchemaKey, SchemaName
 from activities.kinds.mariadbdatabase.steps.context import (
     DatabaseContext,
-    Operation,
     cluster_unavailable,
     explain_missing_store,
     is_issued,
@@ -183,7 +183,7 @@ class _OpenBaoInputs:
     user: bytes
 
 
-@implements(kind.PROVISION)
+@step(kind.KIND, kind.DATABASE_READY, "provision a schema for {order}", errors=(OPENBAO,))
 async def provision_database(step_context: StepContext) -> Decision:
     """Creates schema, OpenBao role and credential, up to the Secret that External Secrets writes."""
     ctx = DatabaseContext.from_context(step_context)
@@ -254,26 +254,17 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
             return _report_unwritten_role(ctx)
         return await _fetch_credential(ctx, projection, ServerReport())
 
-    if must_revoke:
-        ctx = await ctx.resuming(f"revocation up to {order.revokes}")
-    elif not ctx.read_only and order.new and (await ReplicatedServers.read(ctx)).has_replicas:
-        ctx = await ctx.resuming("creation")
     async with _session(ctx, inputs.client) as session:
         stored_role = await session.read_role(order.role_name)
         if refusal := await _claim_schema(ctx, projection.observed, session, has_role=stored_role is not None):
-            await ctx.discard_journal()
             return refusal
         if unwritten := await _write_role(ctx, session, stored_role):
             return unwritten
         if must_revoke:
-            report = ServerReport(
-                connections_left=await ctx.once(Operation.REVOKE_ALL, partial(_revoke_all, ctx, session))
-            )
+            report = ServerReport(connections_left=await _revoke_all(ctx, session))
         else:
             report = await check_user_and_schema(ctx, projection.observed, session, inputs.user)
-    decision = await _fetch_credential(ctx, projection, replace(report, lost_at=await schema_lost_at(ctx)))
-    await ctx.discard_journal()
-    return decision
+    return await _fetch_credential(ctx, projection, replace(report, lost_at=await schema_lost_at(ctx)))
 
 
 async def _fetch_credential(ctx: DatabaseContext, projection: Projection, report: ServerReport) -> Decision:
@@ -470,8 +461,6 @@ async def _revoke_all(ctx: DatabaseContext, session: SessionReader) -> str:
     await close_and_revoke(ctx, session, db_users, servers)
     end = await confirm_revoked(ctx, session, db_users)
     if end is RevocationResult.LOGINS_LEFT:
-        # Discard the recorded results, so that the next attempt checks the database users again.
-        await ctx.discard_journal()
         remedy = sql.describe_lock(db_users.schema, db_users.delivered_user)
         text = f"a database user still has access, because OpenBao has no lease for it. {remedy}"
         raise OpenBaoError(text, transient=False)

@@ -7,7 +7,6 @@ import logging
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from enum import Enum
-from functools import partial
 from http import HTTPStatus
 
 from activities.api.kinds import SECRET, VAULT_DYNAMIC_SECRET
@@ -18,14 +17,11 @@ from activities.clients.openbao.sessions import SessionReader, query_role_name
 from activities.clients.openbao.stores import UnsupportedProvider, openbao_address_in_store, openbao_address_or_default
 from activities.delivery.database_engine import keystone_namespace_of, role_for_server
 from activities.delivery.mariadb import Server, servers_of
-from activities.engine.errors import is_last_attempt
 from activities.kinds.mariadbdatabase import delivery, manifests, sql
 from activities.kinds.mariadbdatabase.delivery import ServerFault, describe_unconfirmed
 from activities.kinds.mariadbdatabase.sql import DatabaseUsers, SchemaName
 from activities.kinds.mariadbdatabase.steps.context import (
-    SECONDS_WITHOUT_PLANE,
     DatabaseContext,
-    Operation,
     is_issued,
     open_session,
     reissuing_untrusted_certificate,
@@ -46,7 +42,7 @@ _DEFAULT_STORE = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
 
 
 class OpenBaoUnusable(Exception):
-    """The work has to continue without OpenBao. It is an exception, so that no journal records that work as done."""
+    """The work has to continue without OpenBao."""
 
     def __init__(self, cause: str, *, may_pass: bool = False) -> None:
         super().__init__(cause)
@@ -54,13 +50,10 @@ class OpenBaoUnusable(Exception):
 
 
 @asynccontextmanager
-async def usable_openbao(ctx: DatabaseContext, *, may_skip: bool = False) -> AsyncIterator[SessionReader]:
-    """Logs in to OpenBao, or raises `OpenBaoUnusable`.
-
-    may_skip  without the ControlPlane, give up if little time is left, because the children still have to be deleted
-    """
-    if may_skip and _is_out_of_time(ctx):
-        raise OpenBaoUnusable("OpenBao did not respond in time")
+async def usable_openbao(ctx: DatabaseContext) -> AsyncIterator[SessionReader]:
+    """Logs in to OpenBao, or raises `OpenBaoUnusable`."""
+    # This also extends the deadline, which an earlier session may have used up.
+    await ctx.writer.check()
     client = await require_certificate(ctx)
     address = await _find_address(ctx)
     if address is None:
@@ -80,13 +73,6 @@ async def require_certificate(ctx: DatabaseContext) -> dict[str, bytes]:
     if not is_issued(client):
         raise OpenBaoUnusable("the OpenBao client certificate is gone", may_pass=True)
     return client
-
-
-def _is_out_of_time(ctx: DatabaseContext) -> bool:
-    if not ctx.plane_is_gone or ctx.seconds_left >= 2 * SECONDS_WITHOUT_PLANE:
-        return False
-    # If the first revocation has succeeded, OpenBao is only slow, and the next attempt can continue the work.
-    return not ctx.has_finished(Operation.REVOKE) or is_last_attempt()
 
 
 async def _find_address(ctx: DatabaseContext) -> OpenBaoAddress | None:
@@ -138,8 +124,6 @@ class ReplicatedServers:
         self._ctx = ctx
         self._servers = servers
         self._faults: dict[Server, ServerFault] = {}
-        # During `confirm`, the number of the round, which is part of the keys in the journal.
-        self._round = ""
 
     @classmethod
     async def read(cls, ctx: DatabaseContext) -> ReplicatedServers:
@@ -153,64 +137,52 @@ class ReplicatedServers:
     def has_replicas(self) -> bool:
         return bool(self._servers)
 
-    async def close(self, operation: Operation, session: SessionReader, db_users: DatabaseUsers) -> None:
-        """Closes the users' connections. `operation` names this closing in the journal."""
+    async def close(self, session: SessionReader, db_users: DatabaseUsers) -> None:
+        """Closes the users' connections."""
         for server in self._servers:
             if list(self._faults.values()).count(ServerFault.UNANSWERED) >= _MOST_UNANSWERED:
                 return
-            await self._close_on(server, operation, session, sql.disconnect_script(db_users))
+            await self._close_on(server, session, sql.disconnect_script(db_users))
 
     async def close_leftovers(self, session: SessionReader, schema_name: SchemaName, keystone_namespace: str) -> None:
         """Closes the connections to a dropped schema, on the servers where no schema has its name."""
         disconnect = sql.disconnect_leftovers_script(schema_name, keystone_namespace)
         for server in self._servers:
-            await self._close_on(server, Operation.CLOSE_LEFTOVERS, session, disconnect)
+            await self._close_on(server, session, disconnect)
 
     async def confirm(self, session: SessionReader, db_users: DatabaseUsers) -> dict[Server, ServerFault]:
         """Returns the servers that have not confirmed, each with the reason."""
         lagging = list(self._servers)
-        for number, pause in enumerate(_PAUSES):
-            self._round = f"{number} "
+        for pause in _PAUSES:
             checked = list(lagging)
             for server in checked:
                 check = sql.check_revoked_script(db_users)
-                has_no_logins = await self._run_on(server, Operation.CHECK, session, check, pause / len(checked))
+                has_no_logins = await self._run_on(server, session, check, pause / len(checked))
                 # Close connections on a lagging server too, because a tenant's lock may be blocking its replication.
-                await self._close_on(server, Operation.CLOSE, session, sql.disconnect_script(db_users))
+                await self._close_on(server, session, sql.disconnect_script(db_users))
                 if has_no_logins or server in self._faults:
                     lagging.remove(server)
-        self._round = ""
         faults = self._faults | dict.fromkeys(lagging, ServerFault.LAGS)
         if faults:
             _log.warning(describe_unconfirmed(faults), extra={**self._ctx.log, "schema": db_users.schema})
         return faults
 
-    async def _close_on(self, server: Server, operation: Operation, session: SessionReader, disconnect: Role) -> None:
-        if not await self._run_on(server, operation, session, disconnect):
+    async def _close_on(self, server: Server, session: SessionReader, disconnect: Role) -> None:
+        if not await self._run_on(server, session, disconnect):
             self._faults.setdefault(server, ServerFault.REFUSED)
 
-    async def _run_on(
-        self, server: Server, operation: Operation, session: SessionReader, role: Role, pause: float = 0
-    ) -> bool:
+    async def _run_on(self, server: Server, session: SessionReader, role: Role, pause: float = 0) -> bool:
         """Returns False if the role fails with `TAKEN`, or if the server has a fault. It is then not asked again."""
         if server in self._faults:
             return False
-
-        async def run() -> bool | str:
-            await asyncio.sleep(pause)
-            try:
-                return await self._ctx.writer.run(
-                    session, self._ctx.checking_role_name, role_for_server(role, server.number), _REQUEST_SECONDS
-                )
-            except OpenBaoError as error:
-                _log.warning("connections to %s could not be closed: %s", server.pod, error, extra=self._ctx.log)
-                return _fault_of(error).name
-
-        result = await self._ctx.once(operation, run, f"{self._round}on {server.pod}")
-        if isinstance(result, bool):
-            return result
-        self._faults[server] = ServerFault[result]
-        return False
+        await asyncio.sleep(pause)
+        script = role_for_server(role, server.number)
+        try:
+            return await self._ctx.writer.run(session, self._ctx.checking_role_name, script, _REQUEST_SECONDS)
+        except OpenBaoError as error:
+            _log.warning("connections to %s could not be closed: %s", server.pod, error, extra=self._ctx.log)
+            self._faults[server] = _fault_of(error)
+            return False
 
 
 def _fault_of(error: OpenBaoError) -> ServerFault:
@@ -228,8 +200,6 @@ def _fault_of(error: OpenBaoError) -> ServerFault:
 # longer be recognised, and may hold locks. They are closed again afterwards, because programs reconnect.
 # `confirm_revoked` then asks the MariaDB, because a revocation also succeeds after OpenBao has lost its leases, and
 # locks the users that are left. `servers` checks and closes on each server of a replicated MariaDB.
-#
-# All of that can take longer than one attempt of a step, so each operation runs through `DatabaseContext.once`.
 
 _CLOSING_SECONDS = 3.0
 """The time limit of a closing whose failure is only logged. It leaves time for the revocation."""
@@ -243,18 +213,18 @@ class RevocationResult(Enum):
     UNCONFIRMED = "OpenBao or the MariaDB refuses the statements, so connections may stay"
 
 
-async def remove_role(ctx: DatabaseContext, *, may_skip: bool = False) -> SchemaName | None:
+async def remove_role(ctx: DatabaseContext) -> SchemaName | None:
     """Revokes the leases of the order's role, closes their connections, and deletes the role. Returns its schema.
 
     Raises `OpenBaoUnusable`, or `UsersNotRevoked` if OpenBao cannot reach the MariaDB.
     """
     try:
-        async with usable_openbao(ctx, may_skip=may_skip) as session:
-            granted = SchemaName.parse(await ctx.once(Operation.REVOKE_ROLE, partial(_revoke_role, ctx, session)))
-            if ctx.journal is not None:
-                # This is a teardown, which still needs the schema after the role is gone. A lockout has no journal.
+        async with usable_openbao(ctx) as session:
+            granted = await _revoke_role(ctx, session)
+            if not ctx.is_lockout:
+                # A teardown still needs the schema after the role is gone.
                 await update_record(ctx, granted=granted)
-            await ctx.once(Operation.DELETE_ROLE, partial(ctx.writer.delete_role, session, ctx.role_name))
+            await ctx.writer.delete_role(session, ctx.role_name)
             # Also delete the temporary roles that an interrupted step may have left. That is safe after the deadline,
             # because every use of such a role writes it first.
             for name in (ctx.checking_role_name, query_role_name(ctx.role_name)):
@@ -287,7 +257,7 @@ async def _revoke_role(ctx: DatabaseContext, session: SessionReader) -> SchemaNa
     with suppress(ClusterError, TimeoutError):
         servers = await asyncio.wait_for(ReplicatedServers.read(ctx), _CLOSING_SECONDS)
     await close_and_revoke(ctx, session, db_users, servers)
-    await _try_close_connections(ctx, Operation.CLOSE_AFTER, session, db_users, servers)
+    await _try_close_connections(ctx, session, db_users, servers)
     return schema_name
 
 
@@ -295,18 +265,12 @@ async def close_and_revoke(
     ctx: DatabaseContext, session: SessionReader, db_users: DatabaseUsers, servers: ReplicatedServers
 ) -> None:
     """Closes the users' connections, and then revokes the leases of the order's role."""
-    await _try_close_connections(ctx, Operation.CLOSE_BEFORE, session, db_users, servers)
-    try:
-        await ctx.once(Operation.REVOKE, partial(ctx.writer.revoke, session, ctx.role_name))
-    except OpenBaoError:
-        # Workloads can reconnect before the next attempt, so discard the journal to make it close connections again.
-        await ctx.discard_journal()
-        raise
+    await _try_close_connections(ctx, session, db_users, servers)
+    await ctx.writer.revoke(session, ctx.role_name)
 
 
 async def _try_close_connections(
     ctx: DatabaseContext,
-    operation: Operation,
     session: SessionReader,
     db_users: DatabaseUsers,
     servers: ReplicatedServers,
@@ -314,17 +278,13 @@ async def _try_close_connections(
     """Closes the users' connections. A failure is only logged, because it must not keep the logins from ending."""
     if not db_users.are_known:
         return
-
-    async def close_on_primary() -> None:
-        try:
-            disconnect = sql.disconnect_script(db_users)
-            if not await ctx.writer.run(session, ctx.checking_role_name, disconnect, _CLOSING_SECONDS):
-                _log.info("MariaDB denied the request to close connections", extra=ctx.log)
-        except OpenBaoError as error:
-            _log.info("connections to MariaDB could not be closed: %s", error, extra=ctx.log)
-
-    await ctx.once(operation, close_on_primary)
-    await servers.close(operation, session, db_users)
+    try:
+        disconnect = sql.disconnect_script(db_users)
+        if not await ctx.writer.run(session, ctx.checking_role_name, disconnect, _CLOSING_SECONDS):
+            _log.info("MariaDB denied the request to close connections", extra=ctx.log)
+    except OpenBaoError as error:
+        _log.info("connections to MariaDB could not be closed: %s", error, extra=ctx.log)
+    await servers.close(session, db_users)
 
 
 async def confirm_revoked(
@@ -337,20 +297,20 @@ async def confirm_revoked(
     if not db_users.are_known:
         return RevocationResult.CONFIRMED
 
-    async def run(operation: Operation, role: Role) -> bool:
-        return await ctx.once(operation, partial(ctx.writer.run, session, ctx.checking_role_name, role))
+    async def run(role: Role) -> bool:
+        return await ctx.writer.run(session, ctx.checking_role_name, role)
 
     try:
-        has_no_logins = await run(Operation.CHECK, sql.check_revoked_script(db_users))
+        has_no_logins = await run(sql.check_revoked_script(db_users))
         if not has_no_logins:
             # Revoke again, because External Secrets may have fetched a new user just after the first revocation.
-            await ctx.once(Operation.REVOKE_LATE_LEASE, partial(ctx.writer.revoke, session, ctx.role_name))
+            await ctx.writer.revoke(session, ctx.role_name)
             if db_users.schema:
-                await run(Operation.LOCK, sql.lock_script(db_users.schema, db_users.keystone_namespace))
-            has_no_logins = await run(Operation.CHECK_AGAIN, sql.check_revoked_script(db_users))
+                await run(sql.lock_script(db_users.schema, db_users.keystone_namespace))
+            has_no_logins = await run(sql.check_revoked_script(db_users))
         if not has_no_logins:
             return RevocationResult.LOGINS_LEFT
-        if await run(Operation.CLOSE, sql.disconnect_script(db_users, drop_locked=drop_locked)):
+        if await run(sql.disconnect_script(db_users, drop_locked=drop_locked)):
             return RevocationResult.CONFIRMED
         cause = "MariaDB denied the request. OpenBao's database user needs the privileges PROCESS and CONNECTION ADMIN"
     except OpenBaoError as error:

@@ -6,7 +6,6 @@ import logging
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import partial
 
 from activities.api import origin
 from activities.api.child import Child
@@ -20,7 +19,7 @@ from activities.kinds.mariadbdatabase import manifests, removal, sql
 from activities.kinds.mariadbdatabase.removal import DATABASES, SchemaDisposition, SchemaProgress
 from activities.kinds.mariadbdatabase.sql import SchemaKey, SchemaName
 from activities.kinds.mariadbdatabase.steps import evidence
-from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, Operation, new_key_labels, read_claim
+from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, new_key_labels, read_claim
 from activities.kinds.mariadbdatabase.steps.evidence import read_record
 from activities.kinds.mariadbdatabase.steps.revocation import (
     OpenBaoUnusable,
@@ -91,16 +90,13 @@ async def drop_schema(ctx: DatabaseContext, deleted: DeletedSchema, *, is_revoke
     if await evidence.read_server(ctx) is None:
         return SchemaProgress.DROPPED
 
-    async def drop() -> str:
-        async with usable_openbao(ctx) as session:
-            return (await _drop(ctx, session, deleted)).name
-
     fields = {**ctx.log, "schema": deleted.name}
     if not is_revoked:
         _log.warning("schema not dropped because its owner cannot be checked without OpenBao", extra=fields)
         return SchemaProgress.NOT_DROPPED
     try:
-        result = SchemaDisposition[await ctx.once(Operation(deleted.disposition.name), drop)]
+        async with usable_openbao(ctx) as session:
+            result = await _drop(ctx, session, deleted)
     except OpenBaoUnusable as cause:
         _log.error("the schema was kept: %s", cause, extra=fields)
         return SchemaProgress.NOT_DROPPED
@@ -116,11 +112,11 @@ async def _drop(ctx: DatabaseContext, session: SessionReader, deleted: DeletedSc
     with_data = deleted.disposition is SchemaDisposition.DROP
     fields = {**ctx.log, "schema": name}
 
-    async def run(operation: Operation, role: Role) -> bool:
-        return await ctx.once(operation, partial(ctx.writer.run, session, ctx.claiming_role_name, role))
+    async def run(role: Role) -> bool:
+        return await ctx.writer.run(session, ctx.claiming_role_name, role)
 
     try:
-        dropped = await run(Operation.DROP_SCHEMA, sql.drop_script(name, key, namespace, with_data=with_data))
+        dropped = await run(sql.drop_script(name, key, namespace, with_data=with_data))
     except OpenBaoError as error:
         if not error.closed or await read_record(ctx) is not None:
             raise
@@ -130,12 +126,12 @@ async def _drop(ctx: DatabaseContext, session: SessionReader, deleted: DeletedSc
 
     if not dropped and not with_data:
         # The drop fails in the same way if the schema has another owner and if it has tables, so check the owner.
-        is_ours = await run(Operation.CHECK_OWNER, sql.check_not_foreign_script(name, key, namespace))
+        is_ours = await run(sql.check_not_foreign_script(name, key, namespace))
         if is_ours:
             return SchemaDisposition.KEPT
     if not dropped and with_data and deleted.had_children:
         # After a manual drop, mariadb-operator creates the schema again, without the order's key as its comment.
-        dropped = await run(Operation.DROP_RECREATED_SCHEMA, sql.drop_recreated_script(name, namespace))
+        dropped = await run(sql.drop_recreated_script(name, namespace))
     if dropped and deleted.had_children:
         await _clean_up(ctx, session, name, deleted.servers)
     if dropped:
@@ -149,15 +145,12 @@ async def _drop(ctx: DatabaseContext, session: SessionReader, deleted: DeletedSc
 
 async def drop_locked_users(ctx: DatabaseContext, deleted: DeletedSchema) -> None:
     """Drops the locked database users that remain after mariadb-operator has dropped their schema."""
-
-    async def drop() -> None:
-        db_users = None if ctx.plane_is_gone else await evidence.possible_users(ctx)
-        if db_users is not None and db_users.schema is not None:
-            async with usable_openbao(ctx) as session:
-                await _clean_up(ctx, session, db_users.schema, deleted.servers)
-
+    db_users = None if ctx.plane_is_gone else await evidence.possible_users(ctx)
+    if db_users is None or db_users.schema is None:
+        return
     with suppress(OpenBaoUnusable):
-        await ctx.once(Operation.DROP_LOCKED_USERS, drop)
+        async with usable_openbao(ctx) as session:
+            await _clean_up(ctx, session, db_users.schema, deleted.servers)
 
 
 async def _clean_up(ctx: DatabaseContext, session: SessionReader, name: SchemaName, servers: ReplicatedServers) -> None:
@@ -170,7 +163,7 @@ async def _clean_up(ctx: DatabaseContext, session: SessionReader, name: SchemaNa
     await servers.close_leftovers(session, name, namespace)
     try:
         cleanup = sql.cleanup_script(name, namespace)
-        await ctx.once(Operation.CLEAN_UP, partial(ctx.writer.run, session, ctx.checking_role_name, cleanup))
+        await ctx.writer.run(session, ctx.checking_role_name, cleanup)
     except OpenBaoError as error:
         if not is_sql_forbidden(error):
             raise
@@ -235,5 +228,5 @@ async def _holds(ctx: DatabaseContext, claim_name: str) -> bool:
 
 async def _delete_labelled_claims(ctx: DatabaseContext) -> None:
     ref = ctx.inputs.ref
-    still_needed = (manifests.unrevoked_name(ref), manifests.journal_name(ref), prefix_claim_name(ctx.marks.prefix))
+    still_needed = (manifests.unrevoked_name(ref), prefix_claim_name(ctx.marks.prefix))
     await claims.drop(ctx.writer, ctx.inputs.order.plane_namespace, ctx.marks.labels, keep=still_needed)

@@ -17,8 +17,8 @@ from activities.delivery.secret import delivered_reference
 from activities.delivery.steps import stores
 from activities.delivery.steps.secrets import deliver, read_value, request_generation
 from activities.engine.context import StepContext
-from activities.engine.functions import implements
 from activities.engine.projection import Projection
+from activities.engine.steps import implements, step
 from activities.kinds.rabbitmqvhost import bus, delivery, kind, provision, reasons
 from activities.kinds.rabbitmqvhost.bus import BrokerReport
 from activities.kinds.rabbitmqvhost.spec import RabbitMQVhostSpec, users_from_status
@@ -28,7 +28,7 @@ from activities.kinds.rabbitmqvhost.topology import PASSWORD, PERMISSIONS, USERS
 from activities.kinds.rabbitmqvhost.users import UserGenerations, UserTerms
 
 
-@implements(kind.PROVISION)
+@step(kind.KIND, kind.VHOST_READY, "provision the vhost of {order}")
 async def provision_vhost(ctx: StepContext) -> Decision:
     """Makes the vhost, and makes, switches and removes generations of its user."""
     if ctx.options.backup:
@@ -48,7 +48,7 @@ async def provision_vhost(ctx: StepContext) -> Decision:
         return await _provision(ctx, projection, topology, broker_client)
 
 
-@implements(kind.DELIVER)
+@step(kind.KIND, kind.DELIVERY_READY, "deliver the transport URL of {order}")
 async def deliver_vhost(ctx: StepContext) -> Decision:
     """Delivers the live generation, with the address that the order's cluster reaches."""
     ref = ctx.inputs.ref

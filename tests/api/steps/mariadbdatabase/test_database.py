@@ -1012,7 +1012,7 @@ async def test_blocked_deletion_names_the_unready_mariadb(ordering: Ordering) ->
     removal = await ordering.world.torn_down(ref)
     assert removal.remaining[-1].startswith(f"MariaDB {namespace}/mariadb to be Ready (PodNotReady")
     inputs = await ordering.inputs(ref)
-    assert await ordering.world.steps.check_removal(inputs) == removal
+    assert await ordering.world.steps.check_removal(inputs) == removal.model_copy(update={"done": ()})
 
 
 async def test_deletion_removes_the_openbao_role_left_by_an_interrupted_login_check(ordering: Ordering) -> None:

@@ -45,11 +45,11 @@ from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseSpec
 from activities.kinds.rabbitmqvhost.delivery import LAYOUT
 from activities.kinds.rabbitmqvhost.topology import Topology
 from tests.support.registration import account, catalog, registration
+from tests.support.registry import REGISTRY
 from tests.support.tenants import PROJECT, ROLE, SERVICE
 from tests.support.things import NOW
 from worker.cli.arguments import Assignment
 from worker.cli.plane.assignment_editor import AssignmentEditor
-from workflows.registry import REGISTRY
 
 SAME, OTHER = "one", "two"
 VHOST = "RabbitMQVhost"

@@ -50,8 +50,8 @@ from tests.support.decisions.objects import (
     with_status,
     writes,
 )
+from tests.support.registry import REGISTRY
 from tests.support.things import NOW, condition, plane
-from workflows.registry import REGISTRY
 
 LOCKOUT = lockout.Lockout(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW)
 PUSH = with_spec(synced(CHILDREN.child(PUSH_SECRET, "backup")), deletionPolicy="Delete")

@@ -14,9 +14,9 @@ from activities.kinds.controlplane.eligibility import check_duplicate_database
 from activities.lockout.steps import _plane_for
 from deploy.local.parts.crds import load
 from tests import ROOT
+from tests.support.registry import REGISTRY
 from watcher.index.planes import PlaneViews
 from worker.cli.doctor import assignments
-from workflows.registry import REGISTRY
 
 UPSTREAM = ROOT / "deploy" / "crds" / "upstream"
 

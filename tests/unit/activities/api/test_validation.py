@@ -19,7 +19,7 @@ from activities.api.validation.order import ValidatedOrder, validate_order
 from tests.support.admission.corpus import Case, all_cases, mutated
 from tests.support.admission.definitions import definitions
 from tests.support.admission.mutations import complete_orders, mutations, paths_in
-from workflows.registry import REGISTRY
+from tests.support.registry import REGISTRY
 
 KINDS = {kind.resource.plural: kind for kind in REGISTRY if kind.on_targets}
 EACH_KIND = pytest.mark.parametrize("kind", KINDS.values(), ids=lambda kind: kind.name)

@@ -47,7 +47,9 @@ async def main(moment: str, given: dict[str, str]) -> None:
     match moment:
         case "key" | "login" | "session":
             bao = OpenBao(Path(given["token_file"]))
-            async with bao.session(OpenBaoAddress(server=given["server"]), pair, time.monotonic() + 60) as session:
+            async with bao.session(
+                OpenBaoAddress(server=given["server"]), pair, lambda: time.monotonic() + 60
+            ) as session:
                 await session.read_role(NAME)
                 stand_still()
         case "target's key":

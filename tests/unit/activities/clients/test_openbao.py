@@ -59,8 +59,9 @@ def client(tmp_path: Path) -> OpenBao:
     return OpenBao(file)
 
 
-def soon(seconds: float = 20) -> float:
-    return time.monotonic() + seconds
+def soon(seconds: float = 20) -> Callable[[], float]:
+    until = time.monotonic() + seconds
+    return lambda: until
 
 
 async def refusal(client: OpenBao, server: ScriptedOpenBao, **other: Any) -> OpenBaoError:

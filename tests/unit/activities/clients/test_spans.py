@@ -68,7 +68,9 @@ async def test_request_outside_a_step_starts_no_trace(told):
 )
 async def test_only_a_failure_of_openbao_is_an_error(told, tmp_path, status, text, is_ok):
     async def read_role():
-        async with OpenBao(tmp_path / "token").session(server.bao, server.pair, time.monotonic() + 60) as session:
+        async with OpenBao(tmp_path / "token").session(
+            server.bao, server.pair, lambda: time.monotonic() + 60
+        ) as session:
             await session.read_role(NAME)
 
     (tmp_path / "token").write_text("a.b.c")
@@ -90,7 +92,9 @@ async def test_span_names_the_cause_of_an_api_servers_missing_response(told, mon
 @pytest.mark.parametrize("error", [TimeoutError, ConnectionResetError])
 async def test_span_names_the_cause_of_openbaos_missing_response(told, monkeypatch, tmp_path, error):
     async def read_role():
-        async with OpenBao(tmp_path / "token").session(server.bao, server.pair, time.monotonic() + 60) as session:
+        async with OpenBao(tmp_path / "token").session(
+            server.bao, server.pair, lambda: time.monotonic() + 60
+        ) as session:
             await session.read_role(NAME)
 
     (tmp_path / "token").write_text("a.b.c")

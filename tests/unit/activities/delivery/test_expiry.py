@@ -10,7 +10,7 @@ from activities.api.decision import Body
 from activities.api.times import rfc3339
 from activities.delivery.expiry import Expiry, expiry_of
 from tests.support.expiry import DAY, HOUR, SECOND, START, credential, with_status
-from workflows.registry import REGISTRY
+from tests.support.registry import REGISTRY
 
 CREDENTIAL = "KeystoneApplicationCredential"
 

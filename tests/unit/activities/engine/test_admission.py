@@ -47,12 +47,12 @@ from activities.lockout.steps import LockoutPassRunner
 from tests.support import clock
 from tests.support.decisions.objects import ID, ORDER, PLANE, inputs
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.registry import REGISTRY
 from tests.support.runner import Runner
 from tests.support.steps.admission import NEW, OLD, Registered, lockout
 from tests.support.steps.contexts import context, has_written, put, with_order
 from tests.support.things import NOW, order, plane
 from tests.support.world import run
-from workflows.registry import REGISTRY
 
 STATUS = {"projectID": ID, "projectName": "atlas", "domainName": "Default"}
 CLAIM = manifests.claim(PLANE, "atlas")

@@ -25,10 +25,10 @@ from deploy.local.authority import authority
 from tests.support import clock
 from tests.support.decisions.objects import PLANE, inputs
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.registry import REGISTRY
 from tests.support.steps.admission import Registered, lockout
 from tests.support.tenants import encoded
 from tests.support.things import order
-from workflows.registry import REGISTRY
 
 SEEN = inputs().order
 CLAIM = manifests.claim(PLANE, order().name)

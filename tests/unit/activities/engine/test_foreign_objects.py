@@ -17,7 +17,7 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.delivery.steps import secrets
 from activities.engine import claims
 from activities.keystone.logins.restriction import IMPORT, fingerprint
-from activities.kinds.keystoneproject.steps import remove_project
+from activities.kinds.keystoneproject.teardown import remove_project
 from activities.kinds.keystoneservice.steps.context import ACCOUNT
 from tests.support import clock
 from tests.support.decisions.objects import foreign, secret, seen

@@ -27,6 +27,7 @@ from activities.engine.errors import StepObsolete
 from activities.engine.guard import WriteGuard
 from tests.support import clock
 from tests.support.runner import Runner
+from tests.support.world import run
 
 SLOW = 0.3
 
@@ -162,8 +163,8 @@ async def test_step_for_an_earlier_rotate_now_writes_nothing(request_now, is_obs
     usual = inputs("MariaDBDatabase")
     revoking = usual.model_copy(update={"order": usual.order.model_copy(update={"replaces": "u/1", "revokes": True})})
     with pytest.raises(StepObsolete, match="newer rotation request") if is_obsolete else nullcontext():
-        await (await runner._writing(revoking)).guard.check()
-    await (await runner._writing(usual)).guard.check()
+        await (await run(runner._writing, revoking)).guard.check()
+    await (await run(runner._writing, usual)).guard.check()
 
 
 @pytest.mark.parametrize("is_deleted", [True, False])

@@ -9,8 +9,8 @@ from activities.clients.errors import ClusterError
 from activities.engine.errors import StepObsolete, as_application_errors
 from activities.engine.runner import instrument
 from tests.support.metrics import DURATION, ERRORS, Change, read
+from tests.support.registry import REGISTRY
 from tests.support.telemetry import Told
-from workflows.registry import REGISTRY
 
 DECLARED = {condition.metric: condition for kind in REGISTRY for condition in kind.conditions}
 

@@ -39,7 +39,6 @@ from activities.api.lockout import Lockout
 from activities.api.naming import CLAIMS, EXACT
 from activities.api.openbao import PLANE_NAME, PLANE_NAMESPACE
 from activities.api.removal import RemovalDecision
-from activities.api.steps import Compensation, Delete, Removal
 from activities.api.verdict import not_ready
 from activities.clients.errors import ClusterError, Conflict, NotServed
 from activities.delivery.secret import delivered_reference
@@ -47,9 +46,8 @@ from activities.delivery.steps import stores
 from activities.delivery.steps.secrets import read_value, request_generation
 from activities.engine import claims, references, teardown
 from activities.engine.context import ProbeFilter, StepContext, StepOptions
-from activities.engine.teardown import release_claims
-from activities.keystone import child as manifests
 from activities.keystone import projects, resync
+from activities.keystone.child import import_manifest, managed_manifest
 from activities.keystone.declared import DOMAINS, PROJECTS
 from activities.keystone.logins import passwords
 from activities.keystone.steps import credentials, cutoffs
@@ -86,10 +84,10 @@ from tests.support.decisions.objects import (
     secret,
     seen,
 )
+from tests.support.registry import REGISTRY
 from tests.support.steps.contexts import context, get, has_written, put, with_order, writes_only_under_guard
 from tests.support.steps.writes import PROJECT, PUSH, once, perform, put_deleting, service_context
 from tests.support.things import NOW, condition, order
-from workflows.registry import REGISTRY
 
 EDIT = {"spec": {"resource": {"name": "edited"}}}
 STORE = reference(SECRET_STORE, "openstack", PLANE.store_ref["name"])
@@ -172,8 +170,8 @@ async def test_another_orders_claim_on_all_spellings_blocks_a_claim(
 async def test_claims_are_released_only_under_the_guard() -> None:
     ctx = context()
     await claims.claim(ctx.management, "openstack", "claim", ORDER.workflow_id, MARKS.labels)
-    assert not await has_written(ctx, release_claims(replace(ctx, guard=None)))
-    await writes_only_under_guard(ctx, release_claims)
+    assert not await has_written(ctx, teardown.remove(replace(ctx, guard=None), REGISTRY))
+    await writes_only_under_guard(ctx, lambda ctx: teardown._release_claims(ctx, claims.PrefixOwner()))
 
 
 @clock.virtual
@@ -210,8 +208,8 @@ async def test_service_releases_a_former_claim_only_once_the_former_user_is_gone
 @clock.virtual
 async def test_undeclared_domain_stays_while_the_user_refers_to_it() -> None:
     ctx = service_context()
-    domain = live(manifests.import_manifest(ctx.children, KORC_DOMAIN, "domain", {}))
-    user = live(manifests.managed_manifest(ctx.children, KORC_USER, "user", {"domainRef": domain.metadata.name}))
+    domain = live(import_manifest(ctx.children, KORC_DOMAIN, "domain", {}))
+    user = live(managed_manifest(ctx.children, KORC_USER, "user", {"domainRef": domain.metadata.name}))
     assert ctx.decide_sweep((DOMAINS,), FormerIdentity(), seen(domain)).writes
     assert not ctx.decide_sweep((DOMAINS,), FormerIdentity(), seen(domain, user)).writes
 
@@ -230,7 +228,7 @@ async def test_removal_does_not_read_an_import_with_the_orders_own_labels() -> N
     for name, labels in (("ours", MARKS.labels), ("theirs", {})):
         await put(
             ctx,
-            manifests.import_manifest(CHILDREN, KORC_PROJECT, "", {}),
+            import_manifest(CHILDREN, KORC_PROJECT, "", {}),
             name=name,
             labels={**labels, projects.IMPORTS: ID},
         )
@@ -404,20 +402,11 @@ async def test_unready_user_delivers_only_a_usable_password_that_has_replaced_th
 
 
 @clock.virtual
-async def test_journal_and_cluster_name_are_written_only_under_the_guard() -> None:
-    async def run_once(ctx: StepContext) -> None:
-        await (await replace(ctx, _journals={}).read_journal("journal", "test")).once(
-            "create", lambda: put(ctx, PROJECT)
-        )
-
-    async def start_wait(ctx: StepContext) -> None:
-        await (await replace(ctx, _journals={}).read_journal("journal", "test")).end_of_wait(timedelta(minutes=1))
-
+async def test_cluster_name_is_written_only_under_the_guard() -> None:
     ctx = context()
     ctx = replace(ctx, inputs=ctx.inputs.model_copy(update={"ref": order(cluster="edge-1")}))
     assert not await has_written(ctx, replace(ctx, guard=None).record_cluster())
-    for work in (run_once, start_wait, StepContext.record_cluster):
-        await writes_only_under_guard(ctx, work)
+    await writes_only_under_guard(ctx, StepContext.record_cluster)
 
 
 @pytest.mark.parametrize("cutoff", [cutoffs.withdraw_roles, withdraw_role], ids=["service", "assignment"])
@@ -425,9 +414,7 @@ async def test_journal_and_cluster_name_are_written_only_under_the_guard() -> No
 @clock.virtual
 async def test_undo_revokes_no_role(cutoff: Any, undo: bool) -> None:
     ctx = context(KEYSTONE_ROLE_ASSIGNMENT)
-    await put(
-        ctx, manifests.managed_manifest(ctx.children, KORC_ROLE_ASSIGNMENT, "assignment", {"projectRef": "project"})
-    )
+    await put(ctx, managed_manifest(ctx.children, KORC_ROLE_ASSIGNMENT, "assignment", {"projectRef": "project"}))
     lockout = Lockout(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW, undo=undo)
     assert await has_written(ctx, cutoff(ctx, lockout)) is not undo
 
@@ -441,9 +428,7 @@ async def test_undo_waits_for_the_revocation_of_a_credential_whose_secret_stays_
     await cutoffs.revoke_credentials(ctx, undo)
     assert await get(ctx, value) is None
     await put(ctx, value)
-    await put(
-        ctx, manifests.managed_manifest(ctx.children, KORC_APPLICATION_CREDENTIAL, "credential-v1", {"userRef": "user"})
-    )
+    await put(ctx, managed_manifest(ctx.children, KORC_APPLICATION_CREDENTIAL, "credential-v1", {"userRef": "user"}))
     assert (await cutoffs.revoke_credentials(ctx, undo)).linger
     assert await get(ctx, value)
 
@@ -525,12 +510,12 @@ def test_foreign_object_with_the_name_of_a_probe_is_not_hidden_from_the_step() -
 
 
 @clock.virtual
-async def test_poll_runs_no_removal_stage_once_the_plane_is_gone() -> None:
-    ctx, stage, run = context(over=None), teardown.RELEASE_CLAIMS, AsyncMock()
-    ctx = replace(ctx, kind=replace(ctx.kind, removal=Removal("remove", (Compensation("remove", "", (stage,)),))))
-    await teardown._run_each_stage_once(replace(ctx, guard=None), {stage: run})
+async def test_poll_runs_no_compensation_once_the_plane_is_gone(monkeypatch) -> None:
+    ctx, run = context(over=None), AsyncMock(return_value=RemovalDecision())
+    monkeypatch.setattr(teardown, "compensations_of", lambda _kind: [run])
+    await teardown._run_each_once(replace(ctx, guard=None))
     run.assert_not_awaited()
-    await teardown._run_each_stage_once(ctx, {stage: run})
+    await teardown._run_each_once(ctx)
     run.assert_awaited_once()
 
 
@@ -545,11 +530,10 @@ async def test_referring_order_is_assumed_to_have_children_if_no_kind_would_show
 async def test_missing_crd_blocks_a_deletion_only_while_the_plane_exists() -> None:
     ctx = context()
     ctx.management.lacks.add(KORC_PROJECT)
-    stage = Delete((PROJECTS,))
     with pytest.raises(NotServed):
-        await teardown._delete(ctx, stage, {})
+        await teardown._delete(ctx, [PROJECTS])
     without_plane = replace(ctx, inputs=ctx.inputs.model_copy(update={"plane": None}))
-    assert not (await teardown._delete(without_plane, stage, {})).remaining
+    assert not (await teardown._delete(without_plane, [PROJECTS])).remaining
 
 
 @clock.virtual

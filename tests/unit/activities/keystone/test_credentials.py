@@ -36,10 +36,11 @@ from activities.keystone.logins.clouds import NOT_PUBLISHED
 from activities.keystone.logins.passwords import GENERATION
 from activities.keystone.revocation import LOGIN
 from activities.keystone.steps import credentials, logins, removal
-from activities.kinds.keystoneapplicationcredential import steps
+from activities.kinds.keystoneapplicationcredential import teardown
 from activities.kinds.keystoneroleassignment import steps as keystoneroleassignment
 from tests.support import clock
 from tests.support.decisions.objects import ORDER, PLANE, imported, live, seen, unreported
+from tests.support.registry import REGISTRY
 from tests.support.steps.contexts import context, put
 from tests.support.steps.writes import PUSH, put_deleting
 from tests.support.stories.first_order import lose, provisioned
@@ -49,7 +50,6 @@ from tests.support.stories.tenants import Tenants, reported, story_test
 from tests.support.tenants import prefix
 from tests.support.things import stopped
 from tests.support.world import run
-from workflows.registry import REGISTRY
 
 
 async def use_application_credential(story: Services) -> None:
@@ -282,8 +282,8 @@ async def test_claimant_of_a_user_is_found_in_the_accounts_own_domain() -> None:
 @clock.virtual
 async def test_credential_of_a_missing_user_is_revoked_without_its_login(monkeypatch: pytest.MonkeyPatch) -> None:
     targets = AsyncMock(return_value={"user": [], "project": [Mock()], "role": []})
-    monkeypatch.setattr(steps.references, "targets", targets)
-    assert await steps._korc_login_for_teardown(context()) is None
+    monkeypatch.setattr(teardown.references, "targets", targets)
+    assert await teardown._korc_login_for_teardown(context()) is None
 
 
 @clock.virtual

@@ -8,9 +8,8 @@ from types import SimpleNamespace
 from activities.api.child import Child
 from activities.api.decision import WriteOperation, reference_to
 from activities.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE, KORC_USER
-from activities.keystone import child as manifests
 from activities.keystone import korc, lookup, resync
-from activities.keystone.child import decide_import
+from activities.keystone.child import decide_import, import_manifest
 from activities.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 from activities.keystone.resync import DriftCheck
 from tests.support.decisions.objects import (
@@ -40,8 +39,8 @@ from tests.support.decisions.objects import (
 from tests.support.things import ABSENT, NOW, condition
 
 LOOKUP = Lookup(
-    probes=[manifests.import_manifest(CHILDREN, KORC_USER, "probe", {"name": "ann"})],
-    proof=manifests.import_manifest(CHILDREN, KORC_DOMAIN, "proof", {"name": "Default"}),
+    probes=[import_manifest(CHILDREN, KORC_USER, "probe", {"name": "ann"})],
+    proof=import_manifest(CHILDREN, KORC_DOMAIN, "proof", {"name": "Default"}),
     marks=MARKS,
     message="",
 )

@@ -60,8 +60,8 @@ from tests.support.decisions.objects import (
     without_login,
     writes,
 )
+from tests.support.registry import REGISTRY
 from tests.support.things import NOW
-from workflows.registry import REGISTRY
 
 LOCKOUT = Lockout(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW)
 UNDO = LOCKOUT.model_copy(update={"undo": True})

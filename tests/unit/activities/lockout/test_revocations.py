@@ -20,6 +20,7 @@ from tests.support import clock
 from tests.support.decisions.databases import plane
 from tests.support.decisions.objects import ORDER, PLANE
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.registry import REGISTRY
 from tests.support.steps.admission import NEW, Registered, lockout
 from tests.support.stories.first_order import provisioned
 from tests.support.stories.services import Services
@@ -27,7 +28,6 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, story_test
 from tests.support.tenants import prefix
 from tests.support.world import run
-from workflows.registry import REGISTRY
 
 
 @story_test

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from activities.api.kinds import KORC_SERVICE
 from activities.api.naming import ownership_labels
+from tests.support.registry import REGISTRY
 from tests.support.stories.entries import Entries
 from tests.support.stories.known import in_memory
 from tests.support.stories.targets import on_target, turns, write
 from worker.cli.cluster.orders import order_of
 from worker.cli.doctor import orders
-from workflows.registry import REGISTRY
 
 story_test = in_memory(Entries)
 

@@ -10,13 +10,13 @@ from temporalio.service import RPCError, RPCStatusCode
 
 from activities.api.kinds import CONTROL_PLANE
 from activities.clients.errors import ClusterError
+from tests.support.registry import REGISTRY
 from tests.support.stories.tenants import story_test
 from worker.cli.cluster.orders import Order, OrderList
 from worker.cli.doctor import leftovers, planes
 from worker.cli.doctor.check import CheckState
 from worker.cli.doctor.temporal import check_order_workflows
 from worker.cli.revoke.plan import plan_revocation
-from workflows.registry import REGISTRY
 
 
 def fail_requests(story, applies):

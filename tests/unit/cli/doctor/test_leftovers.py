@@ -6,9 +6,9 @@ from activities.api.kinds import LEASE, SECRET
 from activities.api.naming import ownership_labels
 from activities.api.order import OrderRef
 from activities.kinds.keystoneservice.manifests import labels, prefix
+from tests.support.registry import REGISTRY
 from tests.support.stories.tenants import story_test
 from worker.cli.doctor import leftovers
-from workflows.registry import REGISTRY
 
 
 @story_test

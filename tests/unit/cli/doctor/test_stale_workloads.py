@@ -13,10 +13,10 @@ import pytest
 from activities.api.times import rfc3339
 from activities.clients.errors import ClusterError
 from tests.support.command_line import given_options
+from tests.support.registry import REGISTRY
 from worker.cli.cluster.orders import order_of
 from worker.cli.doctor import orders
 from worker.cli.doctor.check import CheckState
-from workflows.registry import REGISTRY
 
 NOW = datetime.now(UTC)
 WHOLE_SECRET = {"envFrom": [{"configMapRef": {"name": "settings"}}, {"secretRef": {"name": "app-credentials"}}]}

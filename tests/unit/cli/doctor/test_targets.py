@@ -10,11 +10,11 @@ from activities.api.kinds import KEYSTONE_PROJECT
 from activities.clients.errors import ClusterError
 from activities.clients.kube import clusters as registrations
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.registry import REGISTRY
 from tests.support.steps import admission
 from worker.cli.cluster.orders import OrderList, order_of
 from worker.cli.doctor import targets
 from worker.cli.doctor.check import CheckState
-from workflows.registry import REGISTRY
 
 
 class Target(FakeApiServer):

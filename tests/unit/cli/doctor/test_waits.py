@@ -8,10 +8,10 @@ import pytest
 
 from activities.api.client import Rotated
 from activities.api.requests import ROTATE
+from tests.support.registry import REGISTRY
 from worker.cli.act.rotate import RotationResult, exit_code
 from worker.cli.cluster.orders import Order, missed_turn, order_of
 from worker.cli.doctor import orders as waits
-from workflows.registry import REGISTRY
 
 FROZEN = (
     "some orders are frozen, because their ControlPlane does not allow them."

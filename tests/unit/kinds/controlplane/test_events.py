@@ -16,6 +16,7 @@ from activities.api.kinds import (
     MARIADB_DATABASE,
 )
 from activities.api.openbao import MISSING_STORES
+from tests.support.registry import with_planes
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import (
     Object,
@@ -26,7 +27,6 @@ from tests.support.watcher.objects import (
     ready,
     rejected,
 )
-from workflows.registry import with_planes
 
 SERVED = "project service database far role user"
 

@@ -13,6 +13,7 @@ from activities.api.controlplane import ControlPlane
 from activities.api.kinds import CLUSTER_SECRET_STORE, CONTROL_PLANE, KORC_ROLE, SECRET_STORE
 from activities.api.openbao import TENANT_STORE
 from activities.kinds.controlplane.eligibility import REFERENCE_FINALIZER
+from activities.kinds.registry import served_kinds
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL
 from tests.support.stories.planes import URL, plane_test
 from tests.support.watcher.handlers import DELETING, House
@@ -22,7 +23,6 @@ from watcher.events.handler import EventHandler
 from watcher.events.mapping import sources_of
 from worker.cli.doctor import planes, stores
 from worker.runtime.installation import Installation
-from workflows.registry import served_kinds
 
 PAUSED = {"metadata": {"annotations": {"c5c3.io/paused": "true"}}}
 HOSTED_BY_COBALTCORE = {"metadata": {"finalizers": [REFERENCE_FINALIZER]}}

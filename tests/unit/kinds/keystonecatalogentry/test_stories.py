@@ -6,6 +6,7 @@ import pytest
 
 from activities.api.kinds import KORC_ENDPOINT, KORC_SERVICE
 from activities.api.order import OrderRef
+from tests.support.registry import REGISTRY
 from tests.support.runner import Runner
 from tests.support.stories.entries import Entries, endpoints
 from tests.support.stories.known import in_memory
@@ -14,7 +15,6 @@ from tests.support.stories.tenants import reported
 from tests.support.things import conflict
 from worker.cli.cluster import orders
 from worker.cli.doctor import orders as ready_orders
-from workflows.registry import REGISTRY
 
 story_test = in_memory(Entries)
 

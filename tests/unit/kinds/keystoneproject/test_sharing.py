@@ -8,6 +8,7 @@ from activities.api.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
 from activities.api.naming import CLAIMS, GRANT
 from activities.kinds.keystoneroleassignment import claim
 from tests.support.fakes.keystone import SOMEBODY
+from tests.support.registry import REGISTRY
 from tests.support.stories.known import in_memory
 from tests.support.stories.revoke_command import command, followed, recorded, revoked, undone
 from tests.support.stories.sharing import Sharing
@@ -15,7 +16,6 @@ from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
 from worker.cli.audit.access import ordered_grants
 from worker.cli.audit.inventory import read_inventory
-from workflows.registry import REGISTRY
 
 DUPLICATE = "DuplicateRoleAssignment"
 

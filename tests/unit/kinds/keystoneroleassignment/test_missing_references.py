@@ -4,13 +4,13 @@ import pytest
 
 from activities.api.controlplane import PAUSED
 from activities.api.kinds import KORC_KEYSTONE_GROUP, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER
+from tests.support.registry import REGISTRY
 from tests.support.stories.groups import Groups
 from tests.support.stories.known import in_memory
 from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
-from workflows.registry import REGISTRY
 
 KINDS = {"role": KORC_ROLE, "user": KORC_USER, "group": KORC_KEYSTONE_GROUP, "project": KORC_PROJECT}
 

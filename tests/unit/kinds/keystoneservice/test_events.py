@@ -24,6 +24,7 @@ from activities.keystone.logins.passwords import GENERATION
 from activities.kinds.keystoneservice import delivery
 from activities.kinds.keystoneservice.kind import KIND
 from activities.kinds.keystoneservice.manifests import prefix, role_slug
+from tests.support.registry import REGISTRY
 from tests.support.watcher.handlers import DELETING, House
 from tests.support.watcher.objects import (
     Object,
@@ -39,7 +40,6 @@ from tests.support.watcher.objects import (
     with_condition,
 )
 from watcher.events.mapping import sources_of
-from workflows.registry import REGISTRY
 
 KORC = (
     KORC_SERVICE, KORC_ENDPOINT, KORC_USER, KORC_DOMAIN, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT,

@@ -22,10 +22,10 @@ from activities.api.naming import ownership_labels
 from activities.api.order import OrderRef
 from activities.kinds.mariadbdatabase import removal
 from activities.kinds.mariadbdatabase.kind import KIND
+from tests.support.registry import REGISTRY
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import Object, order, plane, with_condition
 from watcher.events.mapping import sources_of
-from workflows.registry import REGISTRY
 
 EDGE = "edge-1"
 AT_HOME = (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET, SECRET)

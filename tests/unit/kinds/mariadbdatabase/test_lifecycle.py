@@ -28,20 +28,20 @@ from activities.kinds.mariadbdatabase.provision import revocation_due
 from activities.kinds.mariadbdatabase.removal import DATABASES, GENERATORS, SchemaDisposition
 from activities.kinds.mariadbdatabase.sql import DatabaseUsers
 from activities.kinds.mariadbdatabase.steps import provision, revocation, schema
-from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, Operation, keystone_cluster, read_claim
-from activities.kinds.mariadbdatabase.steps.revocation import OpenBaoUnusable, ReplicatedServers, usable_openbao
+from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, keystone_cluster, read_claim
+from activities.kinds.mariadbdatabase.steps.revocation import ReplicatedServers
 from tests.support import clock
 from tests.support.decisions.databases import plane
 from tests.support.decisions.objects import seen
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.registry import REGISTRY
 from tests.support.steps.admission import Registered
 from tests.support.steps.contexts import context, put
 from tests.support.steps.databases import database_context, deleted_schema, issue_certificate, session_with
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.first_order import lose, provisioned
 from tests.support.stories.tenants import reported
-from tests.support.world import run, run_attempt
-from workflows.registry import REGISTRY
+from tests.support.world import run
 
 
 async def delete_with_plane(story: Databases) -> None:
@@ -100,22 +100,6 @@ async def test_generator_with_openbaos_address_outlasts_an_interrupted_drop_with
         assert (await story.admin.list(VAULT_DYNAMIC_SECRET, story.plane))["items"]
         await story.ordering.taken_down(story.ref("one"))
         assert SCHEMA not in story.mariadb.schemas
-
-
-@pytest.mark.parametrize(("attempt", "is_revoked", "hurries"), [(1, True, False), (1, False, True), (99, True, True)])
-@clock.virtual
-async def test_last_attempt_without_the_plane_leaves_time_to_delete_the_children(
-    attempt: int, is_revoked: bool, hurries: bool
-) -> None:
-    async def check() -> None:
-        ctx = await DatabaseContext.for_teardown(context(MARIADB_DATABASE, over=None))
-        if is_revoked:
-            await ctx.finish(Operation.REVOKE)
-        with pytest.raises(OpenBaoUnusable, match="in time" if hurries else "certificate"):
-            async with usable_openbao(replace(ctx, guard=SimpleNamespace(seconds_left=0)), may_skip=True):
-                pass
-
-    await run_attempt(attempt, check)
 
 
 @clock.virtual
@@ -218,10 +202,10 @@ async def test_loss_of_the_schema_is_recorded_although_the_role_is_lost_too() ->
 async def test_schema_that_was_kept_without_openbao_is_dropped_once_openbao_is_back() -> None:
     session = session_with(mock.AsyncMock(return_value=True))
     openbao = SimpleNamespace(session=lambda *_: nullcontext(session))
-    ctx = await DatabaseContext.for_teardown(replace(database_context(), openbao=openbao))
+    ctx = replace(database_context(), openbao=openbao)
     await put(ctx, mariadb(ctx.order))
     deleted = deleted_schema(ctx, SchemaDisposition.DROP, had_children=False)
-    for has_certificate, is_revoked, drops in ((False, True, 0), (True, False, 0), (True, True, 1), (True, True, 1)):
+    for has_certificate, is_revoked, drops in ((False, True, 0), (True, False, 0), (True, True, 1)):
         if has_certificate:
             issue_certificate(ctx)
         await schema.drop_schema(ctx, deleted, is_revoked=is_revoked)

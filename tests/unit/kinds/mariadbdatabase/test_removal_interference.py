@@ -20,7 +20,7 @@ from activities.kinds.mariadbdatabase.removal import SchemaDisposition, SchemaPr
 from activities.kinds.mariadbdatabase.steps import provision, schema
 from activities.kinds.mariadbdatabase.steps.context import DatabaseContext
 from activities.kinds.mariadbdatabase.steps.evidence import TeardownRecord, possible_users, save_record, update_record
-from activities.kinds.mariadbdatabase.steps.revocation import OpenBaoUnusable, ReplicatedServers, usable_openbao
+from activities.kinds.mariadbdatabase.steps.revocation import ReplicatedServers, usable_openbao
 from tests.support import clock
 from tests.support.decisions.objects import live, seen
 from tests.support.steps.contexts import has_written, put, writes_only_under_guard
@@ -189,7 +189,7 @@ async def test_connections_to_another_orders_schema_are_not_awaited(is_taken: bo
     if is_taken:
         await claims.claim(ctx.management, "openstack", manifests.claim(ctx.order), "another", {})
     servers = SimpleNamespace(has_replicas=True, confirm=AsyncMock(return_value={}))
-    await run_attempt(1, teardown.confirm_on_all_servers, without_plane(ctx), servers)
+    await run_attempt(1, teardown._confirm_on_all_servers, without_plane(ctx), servers)
     assert servers.confirm.called is not is_taken
 
 
@@ -238,12 +238,3 @@ async def test_missing_crd_does_not_prove_that_a_database_has_no_users() -> None
         async with usable_openbao(ctx):
             pass
     assert not ctx.optional_kinds
-
-
-@pytest.mark.parametrize(("has_plane", "seconds"), [(False, 0), (False, 600), (True, 0)])
-@clock.virtual
-async def test_revocation_is_skipped_only_without_a_plane_and_without_time(has_plane: bool, seconds: int) -> None:
-    ctx = replace(database_context(), guard=SimpleNamespace(seconds_left=seconds))
-    with pytest.raises(OpenBaoUnusable, match="certificate" if has_plane or seconds else "in time"):
-        async with usable_openbao(ctx if has_plane else without_plane(ctx), may_skip=True):
-            pass

@@ -12,7 +12,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from activities.api.decision import reference
-from activities.api.kinds import LEASE, MARIADB_DATABASE, SECRET
+from activities.api.kinds import MARIADB_DATABASE, SECRET
 from activities.api.openbao import CLIENT
 from activities.clients.errors import OpenBaoError
 from activities.engine import claims
@@ -20,7 +20,7 @@ from activities.kinds.mariadbdatabase import manifests
 from activities.kinds.mariadbdatabase.removal import SchemaDisposition, SchemaProgress
 from activities.kinds.mariadbdatabase.sql import DatabaseUsers, SchemaName
 from activities.kinds.mariadbdatabase.steps import evidence, provision, revocation, schema
-from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, Operation, reissuing_untrusted_certificate
+from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, reissuing_untrusted_certificate
 from activities.kinds.mariadbdatabase.steps.evidence import TeardownRecord, delete_record, save_record
 from tests.support import clock
 from tests.support.decisions.databases import plane
@@ -116,9 +116,6 @@ async def test_claim_and_record_are_written_only_under_the_guard() -> None:
     await writes_only_under_guard(ctx, lambda ctx: schema.add_key(ctx, "unkeyed"))
     await writes_only_under_guard(ctx, lambda ctx: save(ctx, TeardownRecord(missing_since=NOW)))
     await writes_only_under_guard(ctx, lambda ctx: save(ctx, TeardownRecord()))
-    await writes_only_under_guard(
-        ctx, lambda ctx: ctx.once(Operation.CHECK, lambda: put(ctx, reference(LEASE, "openstack", "any")))
-    )
     await writes_only_under_guard(ctx, delete_record)
 
 

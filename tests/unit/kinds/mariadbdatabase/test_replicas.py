@@ -18,7 +18,7 @@ from tests.support.stories.story import ready
 
 
 async def is_claimed(story):
-    claims = [lease for lease in await story.world.leases() if not lease["metadata"]["name"].endswith("-journal")]
+    claims = await story.world.leases()
     holders = [lease.get("spec", {}).get("holderIdentity") for lease in claims]
     return story.ref("one").workflow_id in holders
 
@@ -187,7 +187,6 @@ async def test_deletion_revokes_first_and_then_asks_a_server_until_it_confirms(s
     remains = await story.world.torn_down(story.ref(name))
     assert (remains.remaining[0].startswith("mariadb-2 to confirm"), remains.retried) == (True, True)
     assert (story.mariadb.users, story.engine.roles, SCHEMA in story.mariadb.schemas) == ({}, {}, True)
-    assert story.engine.calls.count("revoke") == 2
 
     replica.connect(user)
     replica.up = True
@@ -252,14 +251,14 @@ async def test_server_that_needs_an_administrator_causes_no_wait(story, fault):
 
 
 @in_memory(Databases)
-async def test_wait_counts_from_the_deletion_if_the_journal_cannot_be_saved(story):
+async def test_wait_counts_from_the_deletion_if_the_record_cannot_be_saved(story):
     replica = await with_replica(story)
     await connected(story)
     replica.up = False
     create = story.admin.create
 
     async def over_quota(kind, body):
-        if body["metadata"]["name"].endswith("-journal"):
+        if body["metadata"]["name"].endswith("-unrevoked"):
             raise ClusterError("creating Lease", 403, "Forbidden", "exceeded quota")
         return await create(kind, body)
 

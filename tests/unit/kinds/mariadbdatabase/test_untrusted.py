@@ -8,13 +8,13 @@ from activities.kinds.mariadbdatabase.spec import REFRESH
 from activities.kinds.mariadbdatabase.sql import SchemaKey
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.mariadb import Schema
+from tests.support.registry import REGISTRY
 from tests.support.stories.database_access import connected
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.targets import forged_deletion, on_target, passes, set_uid, write
 from tests.support.stories.tenants import reported
-from workflows.registry import REGISTRY
 
 
 async def provisioned(story, **spec):

@@ -13,6 +13,7 @@ from activities.api.order import OrderRef
 from activities.clients.errors import ClusterError, NotServed
 from tests.support.fakes.rabbitmq import ADMIN
 from tests.support.kinds import KINDS
+from tests.support.registry import REGISTRY
 from tests.support.runner import Runner
 from tests.support.stories.known import in_memory
 from tests.support.stories.leaks import rotate_now
@@ -23,7 +24,6 @@ from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
 from tests.support.vhosts import tags_of, vanish
 from tests.support.world import run
-from workflows.registry import REGISTRY
 
 story_test = in_memory(Vhosts)
 

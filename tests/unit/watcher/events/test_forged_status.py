@@ -14,11 +14,11 @@ from activities.api.order import OrderRef
 from activities.keystone import findings, korc
 from activities.keystone.findings import describe_rejected_admin
 from tests.support import clock
+from tests.support.registry import with_planes
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, rejected
 from watcher.queue.probes import DependencyProbes
 from watcher.queue.resyncs import PeriodicResyncs
-from workflows.registry import with_planes
 
 PERIOD = 3600
 SERVED = OrderRef(kind="ControlPlane", cluster="", namespace="openstack", name="cp")

@@ -11,10 +11,10 @@ from activities.api.kinds import KEYSTONE_ROLE_ASSIGNMENT as ROLE
 from activities.api.kinds import KEYSTONE_SERVICE as SERVICE
 from activities.api.kinds import KEYSTONE_USER as USER
 from activities.api.kinds import MARIADB_DATABASE as DATABASE
+from tests.support.registry import REGISTRY
 from tests.support.watcher.dependencies import signalled
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import order, ready
-from workflows.registry import REGISTRY
 
 COURSE = {"projectRef": {"name": "course"}}
 

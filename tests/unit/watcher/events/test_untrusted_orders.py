@@ -13,10 +13,10 @@ from activities.api.validation.objects import STATUS
 from activities.clients.kube.target import validated_object
 from tests.support.admission.corpus import mutated
 from tests.support.arbitrary_json import distorted
+from tests.support.registry import REGISTRY
 from tests.support.watcher.handlers import DELETING, House
 from tests.support.watcher.objects import Object, order, owned, ready
 from watcher.events.mapping import sources_of
-from workflows.registry import REGISTRY
 
 JUNK = ("text", "\ud800", 10**400, -1, float("inf"), True, ["text"], [{}], {"name": {}}, "9999-12-31T23:59:59-23:00")
 

@@ -12,13 +12,13 @@ from aiohttp import web
 from activities.clients.kube.cluster import Cluster
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import ScriptedApiServer, serving
+from tests.support.registry import REGISTRY
 from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, secret, service
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.queue.signals import SignalNotAccepted
 from watcher.queue.startup import FINGERPRINTS, NAME
 from watcher.queue.workqueue import RateLimits
-from workflows.registry import REGISTRY
 
 NAMES = "abcdefghijkl"
 Installation = tuple[ScriptedApiServer, Cluster]

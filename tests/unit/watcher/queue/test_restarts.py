@@ -12,12 +12,12 @@ import pytest
 
 from activities.api.order import OrderRef
 from tests.support import clock
+from tests.support.registry import REGISTRY
 from tests.support.watcher.objects import Recorder, ref
 from watcher.index.orders import OrderIndex
 from watcher.queue.recovery import STUCK_SECONDS, StrandedRuns, StuckRuns
 from watcher.queue.signals import SignalNotAccepted
 from watcher.standalone.server import SILENT_SECONDS, wait_until_unresponsive
-from workflows.registry import REGISTRY
 
 
 async def restarts_within(seconds, stuck):

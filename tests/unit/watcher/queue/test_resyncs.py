@@ -16,12 +16,12 @@ from activities.keystone import findings
 from activities.keystone.findings import describe_rejected_admin
 from activities.keystone.logins import login
 from tests.support import clock
+from tests.support.registry import with_planes
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, rejected, secret, with_condition
 from watcher.queue.overdue import signal_overdue
 from watcher.queue.resyncs import PeriodicResyncs
 from watcher.queue.signals import SignalNotAccepted
-from workflows.registry import with_planes
 
 PERIOD = 3600
 REJECTED = describe_rejected_admin("401", "openstack/cp")

@@ -10,12 +10,12 @@ from contextlib import asynccontextmanager
 import pytest
 
 from tests.support import clock
+from tests.support.registry import REGISTRY
 from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, plane, ref
 from watcher.index.orders import OrderIndex
 from watcher.queue.signals import SignalNotAccepted
 from watcher.queue.workqueue import RateLimits, WorkQueue
-from workflows.registry import REGISTRY
 
 DOWN = SignalNotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
 
