@@ -17,6 +17,7 @@ from datetime import UTC, datetime
 
 from activities.api.kinds import LEASE
 from activities.api.naming import WATCHER_LEASE
+from activities.api.order import holder_identity
 from activities.api.times import micro_time
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
@@ -94,7 +95,7 @@ class Leader:
 
     async def _release(self) -> None:
         lease = await self._cluster.get(LEASE, self._namespace, NAME)
-        if lease and (lease.get("spec") or {}).get("holderIdentity") == self._identity:
+        if lease and holder_identity(lease) == self._identity:
             await self._cluster.update(LEASE, self._with_holder(lease, holder=""))
 
     async def _keep_renewing(self, work: asyncio.Future[None]) -> None:

@@ -14,7 +14,7 @@ from temporalio.exceptions import TimeoutError as TemporalTimeout
 
 with workflow.unsafe.imports_passed_through():
     from activities.api import conditions, payloads, poll_intervals, retries
-    from activities.api.client import Described
+    from activities.api.client import Described, phase_of
     from activities.api.declaration import OrderKind
     from activities.api.order import OrderRef
     from activities.api.times import rfc3339
@@ -127,7 +127,7 @@ class OrderWorkflow:
     def describe(self) -> Described:
         return Described(
             order=self.ref.workflow_id,
-            phase=self.result.phase,
+            phase=phase_of(tearing_down=self.result.tearing_down),
             verdicts=self.result.verdicts,
             ready=self.result.ready,
             note=self.result.note,

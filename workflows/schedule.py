@@ -50,11 +50,6 @@ class ReconcileResult:
     step_verdicts: tuple[Verdict, ...] = ()
 
     @property
-    def phase(self) -> str:
-        """The `phase` of the query `describe`."""
-        return "being torn down" if self.tearing_down else "serving"
-
-    @property
     def ready(self) -> bool:
         return bool(self.verdicts) and not self.false_verdicts and not self.note
 

@@ -31,6 +31,11 @@ class Described(Model):
     pending: bool = False
 
 
+def phase_of(*, tearing_down: bool) -> str:
+    """Returns the value of `Described.phase`."""
+    return "being torn down" if tearing_down else "serving"
+
+
 class Rotated(Model):
     """The result of `rotate`.
 

@@ -74,11 +74,15 @@ def plane_of(order: Mapping[str, Any]) -> tuple[str, str]:
     return str(ref.get("namespace") or namespace), str(ref.get("name") or "")
 
 
+def holder_identity(lease: Mapping[str, Any]) -> str:
+    """Returns who holds the Lease. For a claim, that is an order's workflow id."""
+    return str((lease.get("spec") or {}).get("holderIdentity") or "")
+
+
 def holder_of(claim: Mapping[str, Any]) -> OrderRef | None:
     """Returns the order that holds a claim's Lease, or None if its holder is not an order's workflow id."""
-    holder = (claim.get("spec") or {}).get("holderIdentity")
     try:
-        return OrderRef.parse(str(holder or ""))
+        return OrderRef.parse(holder_identity(claim))
     except ValueError:
         return None
 

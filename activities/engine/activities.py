@@ -26,7 +26,6 @@ from activities.api.payloads import (
     StepInput,
     has_openbao_error,
 )
-from activities.api.validation.order import is_addressable
 from activities.clients.errors import ClusterError, Conflict, OpenBaoError, StepError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Object
@@ -34,7 +33,14 @@ from activities.clients.kube.clusters import Clusters
 from activities.engine import status
 from activities.engine.admission import AdmissionReader, with_refusal
 from activities.engine.claims import ChildPrefix, PrefixOwner
-from activities.engine.cluster_names import ChildLocator, ClusterNames, ClusterUnreachable, Location, claim_held_failure
+from activities.engine.cluster_names import (
+    ChildLocator,
+    ClusterNames,
+    ClusterUnreachable,
+    Location,
+    claim_held_failure,
+    may_have_children,
+)
 from activities.engine.errors import as_application_errors, will_be_retried
 from activities.engine.origins import OriginCheck, Origins
 from activities.engine.runner import CheckResult, StepRunner, observe
@@ -321,7 +327,8 @@ class OrderActivities:
     async def _with_own_resources(self, ref: OrderRef, admission: AdmissionResult) -> AdmissionResult:
         """Limits a teardown to the cluster names under which nothing is an earlier namespace's."""
         order = admission.order
-        if admission.state is LifecycleState.GONE or not _may_have_children(self._kinds[ref.kind], ref, order):
+        has_prefix = self._kinds[ref.kind].identity.fixed_children and may_have_children(ref, order)
+        if admission.state is LifecycleState.GONE or not has_prefix:
             return admission
         allowed = {}
         for name in (admission.made_on or ref.cluster, *admission.names):
@@ -437,12 +444,6 @@ class OrderActivities:
 
 def _with_order(admission: AdmissionResult, **fields: object) -> AdmissionResult:
     return admission.model_copy(update={"order": admission.order.model_copy(update=fields)})
-
-
-def _may_have_children(kind: OrderKind, ref: OrderRef, order: ObservedOrder) -> bool:
-    if gates.check_cluster_name(ref) or gates.check_order_name(ref):
-        return False
-    return bool(kind.identity.fixed_children) and is_addressable(order.plane_namespace, ref.name)
 
 
 def _left_to(name: str, ref: OrderRef) -> AdmissionResult:

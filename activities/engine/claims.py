@@ -13,6 +13,7 @@ from activities.api.declaration import OrderKind
 from activities.api.kinds import LEASE, Kind
 from activities.api.meta import Meta
 from activities.api.naming import CLAIMS, EXACT, PREFIX, prefix_claim_name
+from activities.api.order import holder_identity
 from activities.api.payloads import PrefixState, StepInput
 from activities.api.times import micro_time
 from activities.clients.errors import Conflict, NotServed
@@ -46,7 +47,7 @@ async def claim(writer: Writer, namespace: str, name: str, holder: str, labels: 
 async def holder_of(cluster: ClusterReader, namespace: str, name: str) -> str | None:
     """The holder of the claim, or None if the name is unclaimed."""
     live = await cluster.get(LEASE, namespace, name)
-    return str((live.get("spec") or {}).get("holderIdentity") or "") if live else None
+    return holder_identity(live) if live else None
 
 
 async def holder_of_legacy_claim(cluster: ClusterReader, next_write: Write, claimant: str) -> str | None:
@@ -59,7 +60,7 @@ async def holder_of_legacy_claim(cluster: ClusterReader, next_write: Write, clai
     live = await cluster.get(LEASE, next_write.namespace, folded) if folded != next_write.name else None
     if live is None or EXACT in (live["metadata"].get("labels") or {}):
         return None
-    holder = str((live.get("spec") or {}).get("holderIdentity") or "")
+    holder = holder_identity(live)
     return None if holder == claimant else holder
 
 

@@ -351,7 +351,7 @@ class ChildLocator:
     async def locate(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> Location:
         """Raises `ClusterUnreachable` if a silent registration of the order's cluster has children."""
         ref = ref.under(ref.cluster)
-        if not _may_have_children(ref, order):
+        if not (ref.cluster and may_have_children(ref, order)):
             return Location(ref)
         names = await self._cluster_names.of_order(ref, order.uid)
         found = await self._find(ref, order, plane, names)
@@ -470,11 +470,11 @@ class ChildLocator:
         return list(listed["items"])
 
 
-def _may_have_children(ref: OrderRef, order: ObservedOrder) -> bool:
-    """False on the management cluster, which cannot be renamed, and for names that do not fit in a label."""
-    if not (ref.cluster and is_addressable(order.plane_namespace, ref.name)):
+def may_have_children(ref: OrderRef, order: ObservedOrder) -> bool:
+    """False if the order's names do not fit in a label, or its ControlPlane's namespace is invalid."""
+    if gates.check_cluster_name(ref) or gates.check_order_name(ref):
         return False
-    return not (gates.check_cluster_name(ref) or gates.check_order_name(ref))
+    return is_addressable(order.plane_namespace, ref.name)
 
 
 def claim_held_failure(ref: OrderRef) -> gates.GateFailure:

@@ -2,14 +2,6 @@
 kept. Every step is safe to repeat. Existing roles, policies and configuration
 are kept, except for the operator's own policies.
 
-  setup-secret-engines   mount kv-v2 and database/mariadb
-  setup-auth             mount kubernetes/management, and create its roles
-  setup-policies         write the policies (run after setup-auth)
-  all                    run the three steps above, in order
-  setup-operator         bind the operator's role to another ServiceAccount
-  setup-database-tenant  configure the database connections of a ControlPlane
-  setup-eso-tenant       create the External Secrets store for a namespace
-
 Pass --minimal to every step, unless CobaltCore uses the same OpenBao. Without
 it, the steps also create mounts, roles and policies that only CobaltCore uses,
 except in an OpenBao that already has a minimal layout.
@@ -20,9 +12,13 @@ standard input). Variables such as BAO_TOKEN are ignored.
 
 from __future__ import annotations
 
-import argparse
 import sys
 from collections.abc import Sequence
+from types import SimpleNamespace
+from typing import Any
+
+import click
+from click import Argument, Option, Parameter
 
 from activities.api.openbao import tenant_store
 from activities.clients import text_files
@@ -30,85 +26,109 @@ from activities.delivery.database_engine import InvalidSetup
 from deploy.openbao import connecting
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Reviewer
 from deploy.openbao.kubernetes import Cluster, read_database_tenant
-from worker.runtime.start import Parser
+from worker.runtime import start
 
-STEPS = ("setup-secret-engines", "setup-auth", "setup-policies", "all")
 PROGRAM = "python -m deploy.openbao"
-
-
-def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
-    top = Parser(program, description=__doc__)
-    steps = top.add_subparsers(dest="step", required=True, metavar="STEP")
-    for name in (*STEPS, "setup-operator", "setup-database-tenant", "setup-eso-tenant"):
-        step = steps.add_parser(name)
-        step.add_argument(
-            "--minimal", action="store_true", help="Create only what c5c3-orders uses. Omit it beside CobaltCore."
-        )
-        step.add_argument("--url", required=True, help="OpenBao URL, such as https://openbao.shared-services.svc:8200")
-        step.add_argument(
-            "--namespace", dest="openbao_namespace", metavar="NAME", help="OpenBao (not Kubernetes) namespace."
-        )
-        if name != "setup-eso-tenant":
-            connecting.add_options(step)
-        if name in ("setup-auth", "setup-policies", "all", "setup-database-tenant"):
-            step.add_argument("--overwrite", action="store_true", help="Also replace existing roles and policies.")
-        if name in ("setup-auth", "all"):
-            step.add_argument(
-                "--kubernetes-host", metavar="URL", default=Reviewer.host, help="The management cluster's API server."
-            )
-            step.add_argument(
-                "--kubernetes-ca",
-                metavar="FILE",
-                help="CA certificate of the API server. Required if OpenBao runs outside the management cluster.",
-            )
-            step.add_argument(
-                "--reviewer-token-file",
-                metavar="FILE",
-                help="Kubernetes token with permission to create TokenReviews. Required with --kubernetes-ca.",
-            )
-        if name in ("setup-auth", "all", "setup-operator"):
-            step.add_argument(
-                "--operator-service-account",
-                metavar="NAME",
-                default="c5c3-operator",
-                help="The worker's ServiceAccount. Default: %(default)s.",
-            )
-            step.add_argument(
-                "--operator-namespace",
-                metavar="NAME",
-                default="c5c3-system",
-                help="The namespace of that ServiceAccount. Default: %(default)s.",
-            )
-        if name.endswith("-tenant"):
-            step.add_argument(
-                "namespace", type=_namespace, help="Namespace of the ControlPlane, or the namespace for the new store."
-            )
-        step.add_argument(
-            "--kubeconfig", metavar="FILE", help="Management cluster kubeconfig. Default: as for kubectl."
-        )
-        step.add_argument("--context", metavar="NAME", help="Kubeconfig context. Default: the current context.")
-        step.add_argument("--kubectl", default="kubectl", help="Path to the kubectl binary.")
-        if name == "setup-database-tenant":
-            step.add_argument("plane", help="The ControlPlane's name.")
-            step.add_argument("--address", help="HOST:PORT of MariaDB, if OpenBao cannot reach its Service.")
-            step.add_argument(
-                "--server-address",
-                action="append",
-                default=[],
-                metavar="HOST:PORT",
-                help="Address of a MariaDB server with replication or Galera, if OpenBao cannot reach its pod by name."
-                " Repeat for each pod, in pod order.",
-            )
-    return top
 
 
 def _namespace(text: str) -> str:
     if "/" in text:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a namespace. Separate NAMESPACE and PLANE with a space")
+        raise click.BadParameter(f"{text!r} is not a namespace. Separate NAMESPACE and PLANE with a space")
     return text
 
 
-def run(options: argparse.Namespace) -> None:
+_SERVER = (
+    Option(["--minimal"], is_flag=True, help="Create only what c5c3-orders uses. Omit it beside CobaltCore."),
+    Option(["--url"], required=True, help="OpenBao URL, such as https://openbao.shared-services.svc:8200"),
+    Option(["--namespace", "openbao_namespace"], metavar="NAME", help="OpenBao (not Kubernetes) namespace."),
+)
+_CLUSTER = (
+    Option(["--kubeconfig"], metavar="FILE", help="Management cluster kubeconfig. Default: as for kubectl."),
+    Option(["--context"], metavar="NAME", help="Kubeconfig context. Default: the current context."),
+    Option(["--kubectl"], default="kubectl", help="Path to the kubectl binary."),
+)
+_OVERWRITE = Option(["--overwrite"], is_flag=True, help="Also replace existing roles and policies.")
+_OPERATOR = (
+    Option(
+        ["--operator-service-account"],
+        metavar="NAME",
+        default="c5c3-operator",
+        show_default=True,
+        help="The worker's ServiceAccount.",
+    ),
+    Option(
+        ["--operator-namespace"],
+        metavar="NAME",
+        default="c5c3-system",
+        show_default=True,
+        help="The namespace of that ServiceAccount.",
+    ),
+)
+_AUTH = (
+    *connecting.OPTIONS,
+    _OVERWRITE,
+    Option(["--kubernetes-host"], metavar="URL", default=Reviewer.host, help="The management cluster's API server."),
+    Option(
+        ["--kubernetes-ca"],
+        metavar="FILE",
+        help="CA certificate of the API server. Required if OpenBao runs outside the management cluster.",
+    ),
+    Option(
+        ["--reviewer-token-file"],
+        metavar="FILE",
+        help="Kubernetes token with permission to create TokenReviews. Required with --kubernetes-ca.",
+    ),
+    *_OPERATOR,
+)
+_NAMESPACE = Argument(["namespace"], type=_namespace)
+_DATABASE = (
+    _NAMESPACE,
+    Argument(["plane"]),
+    *connecting.OPTIONS,
+    _OVERWRITE,
+    Option(["--address"], metavar="HOST:PORT", help="Address of MariaDB, if OpenBao cannot reach its Service."),
+    Option(
+        ["--server-address"],
+        multiple=True,
+        metavar="HOST:PORT",
+        help="Address of a MariaDB server with replication or Galera, if OpenBao cannot reach its pod by name."
+        " Repeat for each pod, in pod order.",
+    ),
+)
+
+
+def _step(name: str, text: str, *params: Parameter) -> click.Command:
+    def collect(**values: Any) -> SimpleNamespace:
+        options = SimpleNamespace(step=name, **values)
+        if missing := connecting.missing_options(options):
+            raise click.UsageError(f"the following arguments are required without --tls-secret: {', '.join(missing)}")
+        return options
+
+    return click.Command(name, callback=collect, params=[*_SERVER, *params, *_CLUSTER], help=text, short_help=text)
+
+
+STEPS = click.Group(
+    help=__doc__,
+    subcommand_metavar="STEP [ARGS]...",
+    commands=[
+        _step("setup-secret-engines", "Mount kv-v2 and database/mariadb.", *connecting.OPTIONS),
+        _step("setup-auth", "Mount kubernetes/management, and create its roles.", *_AUTH),
+        _step("setup-policies", "Write the policies. Run it after setup-auth.", *connecting.OPTIONS, _OVERWRITE),
+        _step("all", "Run setup-secret-engines, setup-auth and setup-policies.", *_AUTH),
+        _step("setup-operator", "Bind the operator's role to another ServiceAccount.", *connecting.OPTIONS, *_OPERATOR),
+        _step("setup-database-tenant", "Configure the database connections of a ControlPlane.", *_DATABASE),
+        _step("setup-eso-tenant", "Create the External Secrets store for a namespace.", _NAMESPACE),
+    ],
+)
+
+
+def parse(argv: Sequence[str] | None, prog: str = PROGRAM) -> SimpleNamespace:
+    """Returns the name of the step and its options."""
+    options: SimpleNamespace = start.parse(STEPS, argv, prog)
+    return options
+
+
+def run(options: SimpleNamespace) -> None:
     cluster = Cluster(options.kubeconfig, options.kubectl, options.context)
     if options.step == "setup-eso-tenant":
         objects = tenant_store(options.namespace, options.url, options.openbao_namespace)
@@ -139,7 +159,7 @@ def _warn_about_extras(extra_access: Sequence[str]) -> None:
     print("\n".join(lines), file=sys.stderr)
 
 
-def _configure(bootstrap: Bootstrap, cluster: Cluster, reviewer: Reviewer | None, options: argparse.Namespace) -> None:
+def _configure(bootstrap: Bootstrap, cluster: Cluster, reviewer: Reviewer | None, options: SimpleNamespace) -> None:
     if options.step == "setup-database-tenant":
         _database_tenant(bootstrap, cluster, options)
     if options.step == "setup-operator":
@@ -152,7 +172,7 @@ def _configure(bootstrap: Bootstrap, cluster: Cluster, reviewer: Reviewer | None
         bootstrap.policies()
 
 
-def _database_tenant(bootstrap: Bootstrap, cluster: Cluster, options: argparse.Namespace) -> None:
+def _database_tenant(bootstrap: Bootstrap, cluster: Cluster, options: SimpleNamespace) -> None:
     database, password = read_database_tenant(
         cluster, options.namespace, options.plane, options.address, options.server_address
     )
@@ -165,7 +185,7 @@ def _database_tenant(bootstrap: Bootstrap, cluster: Cluster, options: argparse.N
         )
 
 
-def _reviewer(options: argparse.Namespace) -> Reviewer:
+def _reviewer(options: SimpleNamespace) -> Reviewer:
     if bool(options.kubernetes_ca) != bool(options.reviewer_token_file):
         raise BootstrapError("--kubernetes-ca and --reviewer-token-file must be specified together")
     if not options.kubernetes_ca:
@@ -178,10 +198,7 @@ def _reviewer(options: argparse.Namespace) -> Reviewer:
 
 def main(argv: Sequence[str] | None = None, prog: str = PROGRAM) -> int:
     """Runs one step and reports a failure in one sentence."""
-    arguments = parser(prog)
-    options = arguments.parse_args(argv)
-    if missing := connecting.missing_options(options):
-        arguments.error(f"the following arguments are required without --tls-secret: {', '.join(missing)}")
+    options = parse(argv, prog)
     try:
         run(options)
     except (BootstrapError, InvalidSetup, ValueError, OSError) as error:

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-import argparse
 import base64
 import os
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 from urllib.parse import urlsplit
+
+from click import BadParameter, Option
 
 from activities.clients import text_files
 from activities.clients.keyfile import anonymous_file
@@ -20,35 +22,39 @@ _SECRET_KEYS = {"ca": "ca.crt", "cert": "tls.crt", "key": "tls.key"}
 """The key of a TLS Secret that can replace each option."""
 
 
-def add_options(step: argparse.ArgumentParser) -> None:
-    step.add_argument(
-        "--token-file", required=True, metavar="FILE", help="OpenBao token file, or - for standard input."
-    )
-    step.add_argument(
-        "--tls-secret",
+def _secret_reference(text: str) -> tuple[str, str]:
+    namespace, _, name = text.strip().partition("/")
+    if not (namespace[:1].isalnum() and name[:1].isalnum()) or "/" in name:
+        raise BadParameter(f"{text!r} is not NAMESPACE/NAME, as in cert-manager/openbao-setup")
+    return namespace, name
+
+
+OPTIONS = (
+    Option(["--token-file"], required=True, metavar="FILE", help="OpenBao token file, or - for standard input."),
+    Option(
+        ["--tls-secret"],
         type=_secret_reference,
         metavar="NAMESPACE/NAME",
         help="A Secret whose ca.crt, tls.crt and tls.key are the defaults for the next three options.",
-    )
-    step.add_argument("--ca", metavar="FILE", help="CA certificate for verifying OpenBao.")
-    step.add_argument("--cert", metavar="FILE", help="Client certificate.")
-    step.add_argument("--key", metavar="FILE", help="Private key of the client certificate.")
-    step.add_argument(
-        "--port-forward", action="store_true", help="Reach the Service in --url through `kubectl port-forward`."
-    )
-    step.add_argument(
-        "--tls-server-name", metavar="NAME", help="The name in OpenBao's certificate, if it is not the host in --url."
-    )
+    ),
+    Option(["--ca"], metavar="FILE", help="CA certificate for verifying OpenBao."),
+    Option(["--cert"], metavar="FILE", help="Client certificate."),
+    Option(["--key"], metavar="FILE", help="Private key of the client certificate."),
+    Option(["--port-forward"], is_flag=True, help="Reach the Service in --url through `kubectl port-forward`."),
+    Option(
+        ["--tls-server-name"], metavar="NAME", help="The name in OpenBao's certificate, if it is not the host in --url."
+    ),
+)
 
 
-def missing_options(options: argparse.Namespace) -> list[str]:
-    if "tls_secret" not in options or options.tls_secret:
+def missing_options(options: SimpleNamespace) -> list[str]:
+    if not hasattr(options, "tls_secret") or options.tls_secret:
         return []
     return [f"--{option}" for option in _SECRET_KEYS if not getattr(options, option)]
 
 
 @contextmanager
-def connection(options: argparse.Namespace, cluster: Cluster) -> Iterator[Connection]:
+def connection(options: SimpleNamespace, cluster: Cluster) -> Iterator[Connection]:
     """Yields a connection that works until the end of the block."""
     with ExitStack() as cleanup:
         ca, cert, key = _tls_files(options, cluster, cleanup)
@@ -79,7 +85,7 @@ def read(file: str, parse: Callable[[bytes], str]) -> str:
         raise BootstrapError(f"{error.filename} cannot be read: {error.strerror}") from None
 
 
-def _tls_files(options: argparse.Namespace, cluster: Cluster, cleanup: ExitStack) -> Iterator[str]:
+def _tls_files(options: SimpleNamespace, cluster: Cluster, cleanup: ExitStack) -> Iterator[str]:
     """Yields the paths of the CA, the certificate and the key. The values of a Secret stay in memory."""
     data = cluster.get("secrets", *options.tls_secret).get("data", {}) if options.tls_secret else {}
     for option, key in _SECRET_KEYS.items():
@@ -101,10 +107,3 @@ def _service(url: str) -> tuple[str, str, int]:
         case [name, namespace] | [name, namespace, "svc", *_] if parts.scheme == "https":
             return namespace, name, parts.port or 443
     raise BootstrapError("with --port-forward, --url must have the form https://SERVICE.NAMESPACE.svc:PORT")
-
-
-def _secret_reference(text: str) -> tuple[str, str]:
-    namespace, _, name = text.strip().partition("/")
-    if not (namespace[:1].isalnum() and name[:1].isalnum()) or "/" in name:
-        raise argparse.ArgumentTypeError(f"{text!r} is not NAMESPACE/NAME, as in cert-manager/openbao-setup")
-    return namespace, name

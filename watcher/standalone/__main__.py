@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NoReturn
 
-from watcher.standalone.settings import RunOptions, RunSettings, add_options, drop_unused, take_settings
+from watcher.standalone.settings import OPTIONS, RunOptions, RunSettings, drop_unused, take_settings
 from worker.runtime import start
 
 _PURPOSE = """\
@@ -21,12 +21,11 @@ The other settings are environment variables. `c5c3-orders worker --help` and
 
 def main(argv: Sequence[str] | None = None, *, prog: str = "python -m watcher.standalone") -> NoReturn:
     """Runs all parts and exits: 0 after a requested stop, 1 with a message after a failure."""
-    parser = start.parser_for(prog, _PURPOSE, _SETTINGS)
-    add_options(parser)
-    arguments = start.parse_arguments(parser, argv)
-    values = take_settings(arguments)
-    options = RunOptions(**vars(arguments), ignored=drop_unused())
-    settings = start.load_settings_or_exit(RunSettings, parser, **values)
+    given = start.parse_options(argv, prog, _PURPOSE, _SETTINGS, OPTIONS)
+    values = take_settings(given)
+    has_ui = not given.pop("no_ui")
+    options = RunOptions(**given, ui=has_ui, ignored=drop_unused())
+    settings = start.load_settings_or_exit(RunSettings, **values)
     with start.importing():
         from watcher.standalone.program import run
     run(settings, options)

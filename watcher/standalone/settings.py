@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+
+from click import BadParameter, IntRange, Option
 
 from activities.clients import text_files
 from watcher.settings import WatcherSettings
@@ -40,54 +41,46 @@ class RunOptions:
     ignored: list[str]
 
 
-def add_options(parser: argparse.ArgumentParser) -> None:
-    add = parser.add_argument
-    add(
-        "--serve",
-        action="append",
-        type=namespaces,
+def _namespaces(text: str) -> str:
+    """Checks one namespace, or several with commas between them."""
+    if not all(text_files.NAMESPACE.fullmatch(name.strip()) for name in text.split(",")):
+        raise BadParameter(f"{text!r} is not a namespace name. Specify only the namespace, such as my-cloud")
+    return text
+
+
+def _port(flag: str, owner: str, default: int) -> Option:
+    text = f"{owner} port, 0 for a free one. Default: {default} if that is free."
+    return Option([flag], type=IntRange(0, 65535), metavar="PORT", help=text)
+
+
+OPTIONS = (
+    Option(
+        ["--serve"],
+        multiple=True,
+        type=_namespaces,
         metavar="NAMESPACE",
         help="The namespace of your ControlPlane. Repeatable. Default: C5C3_SERVE_PLANES.",
-    )
-    add("--no-backup", action="store_true", help="Deliver credentials without backing them up to OpenBao.")
-    add("--kubeconfig", type=Path, metavar="FILE", help="Default: C5C3_KUBECONFIG, KUBECONFIG, or ~/.kube/config.")
-    add("--context", metavar="NAME", help="The kubeconfig context. Default: the current context.")
-    add("--take-over", action="store_true", help="Replace a stopped installation that has an external Temporal.")
-    add("--port", type=port, help=f"Temporal's port, 0 for a free one. Default: {TEMPORAL_PORT} if that is free.")
-    add(
-        "--ui-port",
-        type=port,
-        metavar="PORT",
-        help=f"The UI's port, 0 for a free one. Default: {UI_PORT} if that is free.",
-    )
-    add("--no-ui", dest="ui", action="store_false", help="Do not start the Temporal UI, which has no authentication.")
+    ),
+    Option(["--no-backup"], is_flag=True, help="Deliver credentials without backing them up to OpenBao."),
+    Option(
+        ["--kubeconfig"], type=Path, metavar="FILE", help="Default: C5C3_KUBECONFIG, KUBECONFIG, or ~/.kube/config."
+    ),
+    Option(["--context"], metavar="NAME", help="The kubeconfig context. Default: the current context."),
+    Option(["--take-over"], is_flag=True, help="Replace a stopped installation that has an external Temporal."),
+    _port("--port", "Temporal's", TEMPORAL_PORT),
+    _port("--ui-port", "The UI's", UI_PORT),
+    Option(["--no-ui"], is_flag=True, help="Do not start the Temporal UI, which has no authentication."),
+)
 
 
-def take_settings(arguments: argparse.Namespace) -> dict[str, Any]:
-    """Removes the options that stand for a setting from `arguments`, and returns their values by setting name."""
-    options = vars(arguments)
+def take_settings(options: dict[str, Any]) -> dict[str, Any]:
+    """Removes the options that stand for a setting, and returns their values by setting name."""
     values: dict[str, Any] = {}
     if served := options.pop("serve"):
         values["serve_planes"] = ",".join(served)
     if options.pop("no_backup"):
         values["backup"] = False
     return values
-
-
-def namespaces(text: str) -> str:
-    """Checks one namespace, or several with commas between them."""
-    if not all(text_files.NAMESPACE.fullmatch(name.strip()) for name in text.split(",")):
-        raise argparse.ArgumentTypeError(
-            f"{text!r} is not a namespace name. Specify only the namespace, such as my-cloud"
-        )
-    return text
-
-
-def port(text: str) -> int:
-    """Parses a port number. The function's name appears in argparse's message about a bad value."""
-    if not 0 <= int(text) <= 65535:
-        raise ValueError(text)
-    return int(text)
 
 
 def drop_unused() -> list[str]:

@@ -5,59 +5,67 @@ A program's code is imported after arguments and settings are checked, so that h
 
 from __future__ import annotations
 
-import argparse
 import logging
 import os
 import sys
 from collections.abc import Sequence
 from typing import Any, NoReturn
 
+import click
+
 from worker.runtime.imports import importing as importing
 from worker.runtime.release import version
 from worker.settings import BadSettings, S, describe, load
 
+_KEEP_UNKNOWN = {"ignore_unknown_options": True, "allow_extra_args": True}
+
 
 def configure(settings: type[S], argv: Sequence[str] | None, prog: str, purpose: str) -> S:
     """Returns the settings. Exits with 0 after --help or --version, 1 for bad settings, and 2 for other arguments."""
-    parser = parser_for(prog, purpose, f"Settings (environment variables):\n{describe(settings)}")
-    parse_arguments(parser, argv)
-    return load_settings_or_exit(settings, parser)
+    # `\b` keeps click from rewrapping the list.
+    parse_options(argv, prog, purpose, f"\b\nSettings (environment variables):\n{describe(settings)}")
+    return load_settings_or_exit(settings)
 
 
-class Parser(argparse.ArgumentParser):
-    """A parser whose help looks like that of the other commands, which use click."""
+def parse_options(
+    argv: Sequence[str] | None, prog: str, purpose: str, epilog: str, options: Sequence[click.Option] = ()
+) -> dict[str, Any]:
+    """Returns the values of a program's options, by name."""
 
-    def __init__(self, prog: str | None = None, **more: Any) -> None:
-        super().__init__(prog, add_help=False, formatter_class=argparse.RawDescriptionHelpFormatter, **more)
-        self._positionals.title = "Arguments"
-        self._optionals.title = "Options"
-        self.add_argument("-h", "--help", action="help", help="Show this message and exit.")
+    @click.version_option(version(), message="c5c3-orders %(version)s", help="Show the version.")
+    @click.command(params=list(options), help=purpose, epilog=epilog, context_settings=_KEEP_UNKNOWN)
+    @click.pass_context
+    def command(ctx: click.Context, /, **values: Any) -> dict[str, Any]:
+        if ctx.args:
+            ctx.fail(
+                f"unknown argument {ctx.args[0].partition('=')[0]}: settings are environment variables, see --help"
+            )
+        return values
 
-    def format_usage(self) -> str:
-        return super().format_usage().replace("usage:", "Usage:", 1)
-
-    def format_help(self) -> str:
-        return super().format_help().replace("usage:", "Usage:", 1)
-
-
-def parser_for(prog: str, purpose: str, epilog: str) -> argparse.ArgumentParser:
-    parser = Parser(prog, usage="%(prog)s [OPTIONS]", description=purpose, epilog=epilog)
-    parser.add_argument("--version", action="version", version=f"c5c3-orders {version()}", help="Show the version.")
-    return parser
+    return dict(parse(command, argv, prog))
 
 
-def parse_arguments(parser: argparse.ArgumentParser, argv: Sequence[str] | None) -> argparse.Namespace:
-    arguments, unknown = parser.parse_known_args(argv)
-    if unknown:
-        parser.error(f"unknown argument {unknown[0].partition('=')[0]}: settings are environment variables, see --help")
-    return arguments
+def parse(command: click.Command, argv: Sequence[str] | None, prog: str) -> Any:
+    """Returns the result of the command's callback. Exits with 0 after --help, and with 2 after a usage error."""
+    try:
+        result = command.main(argv, prog, standalone_mode=False, help_option_names=("-h", "--help"))
+    except click.exceptions.NoArgsIsHelpError as error:
+        error.show()
+        sys.exit(error.exit_code)
+    except click.ClickException as error:
+        print(f"error: {error.format_message()}", file=sys.stderr)
+        sys.exit(error.exit_code)
+    if isinstance(result, int):
+        sys.exit(result)
+    return result
 
 
-def load_settings_or_exit(settings: type[S], parser: argparse.ArgumentParser, **given: Any) -> S:
+def load_settings_or_exit(settings: type[S], **given: Any) -> S:
     try:
         return load(settings, **given)
     except BadSettings as error:
-        parser.exit(1, f"{error}\n")
+        print(error, file=sys.stderr)
+        sys.exit(1)
 
 
 def exit_process(code: int) -> NoReturn:

@@ -12,7 +12,7 @@ from activities.api.decision import parse_child
 from activities.api.declaration import OrderKind
 from activities.api.kinds import KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE, Kind
 from activities.api.naming import order_from_labels
-from activities.api.order import OrderRef
+from activities.api.order import OrderRef, holder_identity
 from activities.api.owners import namespace_label
 from activities.api.payloads import ObservedOrder
 from activities.api.plane_spec import Group
@@ -165,6 +165,6 @@ async def _held_claim(ctx: StepContext, kind: OrderKind, ref: OrderRef, raw: Obj
     if not name:
         return None
     lease = await ctx.management.get(LEASE, ctx.plane.namespace, name)
-    if lease is None or (lease.get("spec") or {}).get("holderIdentity") != ref.workflow_id:
+    if lease is None or holder_identity(lease) != ref.workflow_id:
         return None
     return lease

@@ -13,7 +13,7 @@ from activities.api.controlplane import ControlPlane
 from activities.api.kinds import MARIADB
 from activities.clients.errors import ClusterError
 from activities.delivery.database_engine import InvalidSetup, build_database_tenant
-from deploy.openbao.__main__ import parser
+from deploy.openbao.__main__ import parse
 from worker.cli.audit import connections
 
 PRIMARY = "keystone-dbs"
@@ -76,7 +76,7 @@ class Site:
         return options
 
     def _run(self, words):
-        options = parser().parse_args(words)
+        options = parse(words)
         assert (options.namespace, options.plane) == ("dbs", "cp")
         tenant = build_database_tenant(
             self.plane, self.mariadb, self.ca_secret, options.address, options.server_address

@@ -19,7 +19,7 @@ from activities.kinds.mariadbdatabase import sql
 from deploy.local.part import Stack
 from deploy.local.parts import openbao as part
 from deploy.local.ports import is_free
-from deploy.openbao.__main__ import main, parser, run
+from deploy.openbao.__main__ import main, parse, run
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
 from deploy.openbao.layout import keystone_role
 from tests import ROOT
@@ -255,7 +255,7 @@ def empty(connection: Connection, tmp_path: Path) -> Connection:
 
 def command(to: Connection, token: Path, *words: str) -> None:
     files = [f"--ca={to.verify}", f"--cert={to.cert[0]}", f"--key={to.cert[1]}", f"--token-file={token}"]
-    run(parser().parse_args([*words, f"--url={to.url}", f"--namespace={to.namespace}", *files]))
+    run(parse([*words, f"--url={to.url}", f"--namespace={to.namespace}", *files]))
 
 
 def test_command_bootstraps_an_empty_openbao_namespace_and_prints_each_object(

@@ -12,7 +12,7 @@ import pytest
 from activities.api.openbao import tenant_store
 from activities.delivery.database_engine import DatabaseTenant, InvalidSetup
 from deploy.openbao import layout
-from deploy.openbao.__main__ import main, parser
+from deploy.openbao.__main__ import STEPS, main
 from deploy.openbao.bootstrap import Connection, Reviewer
 from deploy.openbao.kubernetes import Cluster, read_database_tenant
 
@@ -218,7 +218,7 @@ def test_repr_of_a_connection_hides_the_token() -> None:
 
 
 def test_the_command_line_takes_no_token() -> None:
-    options = [action.dest for action in parser()._subparsers._group_actions[0].choices["all"]._actions]  # type: ignore[union-attr, index]
+    options = [option.name for option in STEPS.commands["all"].params]
     assert "token" not in options
     assert {"url", "ca", "cert", "key", "token_file"} <= set(options)
 

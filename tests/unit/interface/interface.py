@@ -6,7 +6,6 @@ Metrics are read from their page, which a test on the whole stack compares with 
 
 from __future__ import annotations
 
-import argparse
 import importlib
 import json
 from collections.abc import Iterator
@@ -19,7 +18,7 @@ from pydantic import TypeAdapter
 from temporalio import activity, workflow
 
 from deploy.local.parts.crds import load
-from deploy.openbao.__main__ import parser
+from deploy.openbao.__main__ import STEPS
 from tests import ROOT
 from tests.support.deploy.telemetry_files import alerts, documented
 from tests.support.registry import REGISTRY
@@ -49,10 +48,9 @@ def commands() -> Iterator[str]:
                 if "argv" not in command.make_context(name, example.split()).params or not form:
                     yield f"c5c3-orders {name} {form}".strip()
     yield from _options("c5c3-orders", main)
-    (steps,) = (each for each in parser()._actions if isinstance(each, argparse._SubParsersAction))
-    for name, step in steps.choices.items():
-        for action in step._actions:
-            yield from (f"python -m deploy.openbao {name} {flag}" for flag in action.option_strings or [action.dest])
+    for name, step in STEPS.commands.items():
+        for param in step.get_params(click.Context(step, help_option_names=["-h", "--help"])):
+            yield from (f"python -m deploy.openbao {name} {flag}" for flag in param.opts)
 
 
 def _options(words: str, command: click.Command) -> Iterator[str]:

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from rich.console import Console
 
-from activities.api.client import Described
+from activities.api.client import Described, phase_of
 from activities.api.conditions import READY
 from activities.api.meta import Model, find_condition
 from activities.api.order import OrderRef
@@ -23,7 +23,6 @@ from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
-from workflows.schedule import ReconcileResult
 
 _DETAIL_SECONDS = 2.0
 _POLL_SECONDS = 1.0
@@ -142,7 +141,7 @@ async def _once_answered(clients: CliClients, ref: OrderRef, seconds: float) -> 
 def _describe_from_status(selected_order: SelectedOrder) -> Described:
     """Returns the result of the last reconciliation, as far as the status has it."""
     order = selected_order.order
-    phase = ReconcileResult(tearing_down=selected_order.gone or order.deleting is not None).phase
+    phase = phase_of(tearing_down=selected_order.gone or order.deleting is not None)
     if _is_released(selected_order):
         return Described(
             order=selected_order.ref.workflow_id, phase=phase, note="Nothing is left to do for this order."

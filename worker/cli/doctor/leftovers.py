@@ -18,7 +18,7 @@ from activities.api.declaration import DeclaredKinds, OrderKind
 from activities.api.kinds import BROKER_VHOST, KEYSTONE_SERVICE, KORC_GROUP, LEASE, SECRET, Kind
 from activities.api.meta import Meta
 from activities.api.naming import ownership_labels
-from activities.api.order import OrderRef
+from activities.api.order import OrderRef, holder_identity
 from activities.api.origin import REJECTED_UID
 from activities.api.removal import ChildLocation
 from activities.api.secret import SOURCE_SECRET
@@ -269,7 +269,7 @@ async def _may_be_on_renamed_cluster(clusters: Clusters, resource: Kind, ref: Or
     except (ClusterError, BadKubeconfig, UnregisteredCluster):
         # Assume that the order still exists, so that the doctor never advises a deletion without proof.
         return True
-    return any((claim.get("spec") or {}).get("holderIdentity") != ref.workflow_id for claim in claims["items"])
+    return any(holder_identity(claim) != ref.workflow_id for claim in claims["items"])
 
 
 async def _still_exists(candidate: _LabelledObject) -> bool:

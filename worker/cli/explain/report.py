@@ -26,7 +26,7 @@ from activities.api.kinds import (
 )
 from activities.api.meta import Condition, Meta, Model, find_condition
 from activities.api.naming import LABEL_LIMIT
-from activities.api.order import OrderRef, plane_of
+from activities.api.order import OrderRef, holder_identity, plane_of
 from activities.api.ownership import OwnershipMarks
 from activities.api.removal import ChildLocation
 from activities.api.times import rfc3339
@@ -197,7 +197,7 @@ def explained_child(kind: Kind, cluster: str, raw: Object) -> ExplainedChild:
 
 def _state_and_message(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
     if kind is LEASE:
-        return "there", f"held by {(raw.get('spec') or {}).get('holderIdentity') or 'nobody'}"
+        return "there", f"held by {holder_identity(raw) or 'nobody'}"
     if kind.group == KORC_GROUP:
         if (error := korc.terminal_error(child)) is not None:
             return "failed", error

@@ -15,6 +15,7 @@ from activities.api.controlplane import ControlPlane
 from activities.api.decision import Decision
 from activities.api.kinds import DATABASE, EXTERNAL_SECRET, LEASE, SECRET, VAULT_DYNAMIC_SECRET, Kind
 from activities.api.openbao import CLIENT, CLIENT_KEYS, STORE_OPTIONS, OpenBaoAddress
+from activities.api.order import holder_identity
 from activities.api.payloads import START_TO_CLOSE, STEP_DEADLINE
 from activities.api.times import parse_rfc3339
 from activities.api.verdict import WAIT_SECONDS, not_ready
@@ -197,7 +198,7 @@ async def read_claim(ctx: DatabaseContext, name: str, *, cached: bool = False) -
     labels = lease["metadata"].get("labels") or {}
     loser, _, lost_at = (lease["metadata"].get("annotations") or {}).get(manifests.SCHEMA_LOST, "").partition("/")
     return SchemaClaim(
-        holder=lease["spec"].get("holderIdentity") or "",
+        holder=holder_identity(lease),
         key=SchemaKey.parse(labels.get(manifests.SCHEMA_KEY)),
         creator=labels.get(manifests.SCHEMA_CREATOR) or labels.get(manifests.SCHEMA_KEY, ""),
         retained=labels.keys().isdisjoint(ctx.marks.labels),

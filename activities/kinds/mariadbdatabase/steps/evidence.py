@@ -15,6 +15,7 @@ from activities.api.secret import decode_secret_data
 from activities.api.times import parse_rfc3339, rfc3339
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
+from activities.engine import claims
 from activities.kinds.mariadbdatabase import manifests
 from activities.kinds.mariadbdatabase.removal import DATABASES
 from activities.kinds.mariadbdatabase.sql import DatabaseUsers, SchemaName
@@ -97,8 +98,8 @@ async def save_record(ctx: DatabaseContext, record: TeardownRecord) -> None:
     if uid:
         await ctx.writer.patch(LEASE, namespace, name, change)
         return
-    meta = {"name": name, "namespace": namespace, "labels": dict(ctx.marks.labels), "annotations": annotations}
-    lease = await ctx.writer.create(LEASE, {"metadata": meta, "spec": {"holderIdentity": ctx.inputs.ref.workflow_id}})
+    manifest = claims.manifest(namespace, name, ctx.inputs.ref.workflow_id, ctx.marks.labels, annotations)
+    lease = await ctx.writer.create(LEASE, manifest)
     ctx.replace_read(ctx.management, *_location(ctx), lease)
 
 
