@@ -1024,6 +1024,17 @@ async def test_deletion_removes_the_openbao_role_left_by_an_interrupted_login_ch
     assert ordering.openbao.roles == {}
 
 
+async def test_deletion_removes_the_journal_of_an_earlier_release(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref, namespace = await ordering.ready(), ordering.world.plane_ns
+    name = f"{manifests.prefix(ref)}journal"
+    meta = {"name": name, "namespace": namespace, "labels": dict(manifests.marks(ref, "").labels)}
+    await ordering.admin.create(LEASE, {"metadata": meta, "spec": {"holderIdentity": ref.workflow_id}})
+    await ordering.delete(ref)
+    await ordering.taken_down(ref)
+    assert await ordering.admin.get(LEASE, namespace, name) is None
+
+
 @pytest.mark.real_server
 async def test_new_order_has_observed_generation_minus_one(ordering: Ordering) -> None:
     assert await ordering.status(await ordering.order()) == {"observedGeneration": -1}
