@@ -6,8 +6,8 @@ ChildState       the decision on one child   its phase and next writes (`activit
 Verdict          a gate or a decision        the content of one condition
 Decision         the decision of one step    a verdict, status fields and next writes. It stays in the activity
 Outcome          one or more steps           the verdicts and status fields that the workflow receives
-RemovalDecision  one stage of a removal      next writes, and what is left. It is a removal's `Decision`
-RemovalOutcome   the removal's activity      what is left, for the workflow. It is a removal's `Outcome`
+RemovalDecision  a compensation              next writes, and what is left. It is a removal's `Decision`
+RemovalOutcome   a compensation's activity   what is left, for the workflow. It is a removal's `Outcome`
 ReconcileResult  the workflow                a whole reconciliation, from which the next wait is planned
 """
 

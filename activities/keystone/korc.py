@@ -409,7 +409,7 @@ def is_forced_retry_due(child: Child, observed: Observed) -> bool:
 # K-ORC lists assignments by user, project and role, and Keystone's list includes a grant with `--inherited`. K-ORC
 # cannot delete that grant. If it is the only match, Keystone answers 404 to the deletion, and K-ORC's pauses grow to
 # 1,000 s. Beside the ordered grant it is a second match, and K-ORC stops until the object changes. Keystone's
-# administrator has to remove the grant, which causes no event. So `waking` counts the child as failing.
+# administrator has to remove the grant, which causes no event. So the child counts as failing.
 
 CAUSE = (
     "the user or group has this role on the project as an inherited grant, which K-ORC mistakes for the ordered one"

@@ -212,7 +212,7 @@ def _check_name_is_usable(resource: ManagedResource, child: Child | None) -> Chi
 def _check_left_by_earlier_order(resource: ManagedResource, child: Child, observed: Observed) -> ChildState | None:
     """Rejects a child that an earlier KeystoneService of this name created for another resource."""
     if resource.immutable is not None:
-        # `edits` has checked this without the status, which only the management cluster protects.
+        # `updates.check_not_edited` has checked this without the status, which only the management cluster protects.
         return None
     if former := adoption.describe_other_identity(child, resource.child, observed.ids):
         effect = (

@@ -160,8 +160,7 @@ def request_secret_release(child: Child, now: datetime) -> tuple[Write, ...]:
 # 2. Once the child is gone, the resource is looked up (`lookup`).
 # 3. If it is found, a child that can only adopt it is created and deleted, and the lookup is repeated.
 #
-# This module has the first stage and the record. `confirmation` has the other two stages, and `users_login` chooses the
-# login that deletes a credential.
+# This section has the first stage and the record, and the next section has the other two.
 
 REVOKES = "c5c3.io/revokes"
 """Annotation of a probe: the filter that finds the resource of the child that is being revoked, as JSON."""
@@ -415,7 +414,7 @@ def imported_id(probe: Child | None) -> str:
 
 
 # -- confirmation ------------------------------------------------------------------------------------------------------
-# Confirms that a deleted role assignment or credential is gone from Keystone: stages 2 and 3 of `revocation`.
+# Confirms that a deleted role assignment or credential is gone from Keystone: stages 2 and 3 above.
 #
 # A project may outlive its K-ORC object, because it is retained or was only imported. So if the probe for a role cannot
 # use that object, the revocation imports the project by its id. It does the same for the role or the group if the

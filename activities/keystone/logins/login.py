@@ -148,7 +148,7 @@ def is_reported(status: Mapping[str, Any]) -> bool:
 # deleting.
 #
 # A refused login is recorded on the Secret, and is offered again once the password or the user's roles have changed, or
-# when `rejected_password` schedules a retry. Keystone returns the same error for a disabled user or project. Two
+# when a retry is due (see above). Keystone returns the same error for a disabled user or project. Two
 # imports detect that case, which ends once both are enabled.
 
 _PASSWORD = "password"  # noqa: S105

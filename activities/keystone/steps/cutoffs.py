@@ -1,4 +1,4 @@
-"""Carries out a lockout in Keystone. `workflows.lockout` makes the decisions."""
+"""Carries out a lockout in Keystone. `activities.keystone.cutoffs` makes the decisions."""
 
 from __future__ import annotations
 

@@ -171,7 +171,7 @@ def _describe_missing_stores(pending_count: int, errors: dict[str, str]) -> str:
 
 
 # -- steps -------------------------------------------------------------------------------------------------------------
-# The steps of a served ControlPlane. `workflows.controlplane` makes their decisions.
+# The steps of a served ControlPlane. `decide` makes their decisions.
 
 _OPENBAO_SECONDS = 10.0
 """The time for the whole check in OpenBao, so that the step can report a server that hangs."""

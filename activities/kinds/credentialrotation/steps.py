@@ -1,4 +1,4 @@
-"""The step of a CredentialRotation. `workflows.credentialrotation` makes its decisions."""
+"""The step of a CredentialRotation. `decide` makes its decisions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The functions of a KeystoneProject. `workflows.keystoneproject` makes their decisions."""
+"""The steps of a KeystoneProject. `decide` makes their decisions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Decides on the children and condition of a KeystoneRoleAssignment that `edits` and `refusals` have let pass."""
+"""Decides on the children and condition of a KeystoneRoleAssignment that has passed the `checks`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The functions of a KeystoneRoleAssignment. `workflows.keystoneroleassignment` makes their decisions."""
+"""The steps of a KeystoneRoleAssignment. `decide` makes their decisions."""
 
 from __future__ import annotations
 

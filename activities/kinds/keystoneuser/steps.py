@@ -1,4 +1,4 @@
-"""The functions of a KeystoneUser. `workflows.keystoneuser` makes their decisions."""
+"""The steps of a KeystoneUser. `decide` makes their decisions."""
 
 from __future__ import annotations
 

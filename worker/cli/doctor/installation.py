@@ -219,8 +219,8 @@ async def check_crds(
 ) -> list[Check]:
     """Checks that the cluster has the CRDs of these kinds, at the needed versions.
 
-    A missing optional CRD is a failure only if one of the `orders` needs it. The results also include the warnings of
-    `ready_orders` about catalog entries and connected users.
+    A missing optional CRD is a failure only if one of the `orders` needs it. The results also include the warnings
+    about catalog entries and connected users.
 
     settings  None for a target cluster
     """

@@ -1,4 +1,4 @@
-"""The account steps of a KeystoneService. `workflows.keystoneservice` makes their decisions.
+"""The account steps of a KeystoneService. `keystoneservice.account` makes their decisions.
 
 A password is generated or read within one step, and leaves that step only by a write to a Secret.
 """
