@@ -14,9 +14,9 @@ from temporalio.exceptions import TimeoutError as TemporalTimeout
 
 with workflow.unsafe.imports_passed_through():
     from activities.api import conditions, payloads, poll_intervals, retries
-    from activities.api.client import Described, phase_of
     from activities.api.declaration import OrderKind
     from activities.api.order import OrderRef
+    from activities.api.replies import Described, phase_of
     from activities.api.times import rfc3339
     from activities.api.verdict import Outcome, Verdict
     from workflows import display, waiting

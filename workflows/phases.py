@@ -12,10 +12,10 @@ from workflows.loop import OrderChanged, OrderWorkflow, RunFinished, StepFailed
 
 with workflow.unsafe.imports_passed_through():
     from activities.api import payloads, retries
-    from activities.api.client import Rotated
     from activities.api.conditions import false_condition_types
     from activities.api.controlplane import ControlPlane
     from activities.api.payloads import InspectionInput, InspectionResult
+    from activities.api.replies import Rotated
     from activities.api.verdict import DELETING, Outcome, Verdict, not_ready
     from activities.engine.steps import Compensations, Step, Steps
 

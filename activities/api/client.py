@@ -1,4 +1,4 @@
-"""The types that a Temporal client needs to call an order's workflow. `workflows.client` is their stable name.
+"""The message handlers of an order's workflow, for a Temporal client. `workflows.client` is their stable name.
 
 `c5c3_orders.client` loads this module as `c5c3_orders.activities.api.client`, because the user's own code may be called
 `activities`. So this module, and every module that it imports, must use relative imports.
@@ -10,43 +10,7 @@ from typing import Protocol
 
 from temporalio import workflow
 
-from .meta import Model
-from .verdict import Verdict
-
-
-class Described(Model):
-    """The result of `describe` and `resync_now`: the last verdicts and the current wait.
-
-    left     describes the obstacles to a deletion
-    pending  Keystone's answer to a resync is still to come, so the verdicts are from before
-    """
-
-    order: str
-    phase: str
-    verdicts: tuple[Verdict, ...] = ()
-    ready: bool = False
-    note: str = ""
-    left: tuple[str, ...] = ()
-    next_look_seconds: float | None = None
-    pending: bool = False
-
-
-def phase_of(*, tearing_down: bool) -> str:
-    """Returns the value of `Described.phase`."""
-    return "being torn down" if tearing_down else "serving"
-
-
-class Rotated(Model):
-    """The result of `rotate`.
-
-    generation  the current generation of the password or application credential
-    delivered   the Secret contains a new credential. If False, the rotation is recorded, and finishes later
-    waits_on    what the rotation is waiting for, such as the end of a grace period
-    """
-
-    generation: int
-    delivered: bool
-    waits_on: str = ""
+from .replies import Described, Rotated
 
 
 class Order(Protocol):

@@ -1,4 +1,4 @@
-"""The subset of a ControlPlane that orders read."""
+"""The subset of a ControlPlane that orders read. A full upstream object parses too."""
 
 from __future__ import annotations
 
@@ -13,33 +13,7 @@ from activities.api import plane_spec
 from activities.api.meta import Condition, Meta, Model, find_condition, is_condition_true
 from activities.api.openbao import TENANT_STORE
 from activities.api.plane_spec import ControlPlaneSpec, Database, NamespaceAssignment, SecretKeyRef, is_empty
-
-# -- prefixes ----------------------------------------------------------------------------------------------------------
-# Decides which namespace assignments can apply to a namespace.
-#
-# An assignment names one namespace, or a prefix such as `pr-*`. Only one entry applies, so entries are never merged.
-
-WILDCARD = "-*"
-
-
-def is_prefix(name: str) -> bool:
-    return name.endswith(WILDCARD)
-
-
-def matching_entry_names(namespace: str, plane_namespace: str) -> list[str]:
-    """Returns the names under which an entry applies to the namespace, in order of precedence.
-
-    For `pr-web-17`, these are `pr-web-17`, `pr-web-*` and `pr-*`. A prefix is matched by itself and shorter prefixes.
-    """
-    # The ControlPlane's namespace contains the credentials of all tenants, so it must not be assigned by accident.
-    if namespace == plane_namespace:
-        return [namespace]
-    hyphens = [position for position, character in enumerate(namespace) if character == "-"]
-    return [namespace, *(namespace[:position] + WILDCARD for position in reversed(hyphens))]
-
-
-# -- the ControlPlane --------------------------------------------------------------------------------------------------
-# The subset of a ControlPlane that orders read. A full upstream object parses too.
+from activities.api.prefixes import matching_entry_names
 
 ADMIN_CREDENTIAL_READY = "AdminCredentialReady"
 """The plane's condition for which the Keystone kinds wait."""

@@ -6,13 +6,14 @@ from collections.abc import Iterable
 from shlex import join, quote
 
 from activities.api.child import Child
-from activities.api.controlplane import BUILT_IN_SERVICES, ControlPlane, is_prefix
+from activities.api.controlplane import BUILT_IN_SERVICES, ControlPlane
 from activities.api.decision import Observed
 from activities.api.kinds import KORC_PROJECT
 from activities.api.naming import keystone_name_key
 from activities.api.order import OrderRef
 from activities.api.payloads import StepInput
 from activities.api.plane_spec import AllowedProject, NamespaceAssignment, QuotaValues
+from activities.api.prefixes import is_prefix
 from activities.keystone import adoption, lookup
 
 # -- projects ----------------------------------------------------------------------------------------------------------

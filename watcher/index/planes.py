@@ -10,7 +10,7 @@ from itertools import chain
 from typing import Any
 
 from activities.api import gates
-from activities.api.controlplane import ControlPlane, matching_entry_names, parse_plane, with_namespace_lists
+from activities.api.controlplane import ControlPlane, parse_plane, with_namespace_lists
 from activities.api.decision import parse_child
 from activities.api.declaration import DeclaredKinds, OrderKind
 from activities.api.gates import check_admin_credential
@@ -18,6 +18,7 @@ from activities.api.kinds import CONTROL_PLANE, KORC_ROLE, SECRET_STORE, STORE_K
 from activities.api.openbao import MISSING_STORES, TENANT_STORE
 from activities.api.order import OrderRef
 from activities.api.plane_spec import NamespaceAssignment
+from activities.api.prefixes import matching_entry_names
 from activities.clients.kube.cluster import Object
 from activities.kinds.controlplane import eligibility, manifests, probe
 from watcher import changes

@@ -8,7 +8,7 @@ from functools import partial
 
 import pytest
 
-from activities.api.client import Rotated
+from activities.api.replies import Rotated
 from tests.support.stack.services import (
     GENERATION,
     Service,

@@ -16,9 +16,9 @@ from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
 from activities.api import payloads, retries
-from activities.api.client import Described
 from activities.api.order import CHANGED, RESYNC
 from activities.api.payloads import PollInput
+from activities.api.replies import Described
 from tests.support.flows.world import FakeWorld, Hook
 from tests.support.waiting import until
 from workflows.schedule import RunState

@@ -160,7 +160,7 @@ async def test_changed_field_of_any_connection_is_reported(name, change, reporte
     note = await site.note()
     assert f"the connection {name} {reported}" in note.text
     options = site.follow(note)
-    assert (options.address, options.server_address) == (None, [])
+    assert (options.address, options.server_address) == (None, ())
     assert await site.is_silent()
 
 
@@ -218,7 +218,7 @@ async def test_previous_port_of_a_pod_is_not_kept_as_an_option():
     site.mariadb["port"] = 3307
     note = await site.note()
     assert "instead of maria-1.maria-internal.dbs.svc:3307" in note.text
-    assert site.follow(note).server_address == []
+    assert site.follow(note).server_address == ()
 
 
 @pytest.mark.parametrize("options", [[], OPTIONS[:2]])
@@ -227,7 +227,7 @@ async def test_added_server_is_reported_and_gets_its_pods_name_like_the_others(o
     site.mariadb["replicas"] = 3
     note = await site.note()
     assert note.text.endswith("in OpenBao, the connection keystone-dbs.2 is missing")
-    assert site.follow(note).server_address == []
+    assert site.follow(note).server_address == ()
     assert await site.is_silent()
 
 

@@ -30,6 +30,7 @@ from worker.cli.doctor import doctor
 from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
 from worker.cli.doctor.permissions import Permission, needed_on_management, needed_on_target
 from worker.cli.explain import printing, remedies, report
+from worker.cli.explain.children import explained_child
 from worker.cli.listing import listing
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
@@ -97,7 +98,7 @@ def test_child_states_are_shown_with_their_controllers_messages() -> None:
     meta = {"name": "x", "namespace": "openstack", "generation": 2, "uid": "u"}
 
     def state(kind: Any, **more: Any) -> tuple[str, str]:
-        child = report.explained_child(kind, "management", {"metadata": {**meta, **more.pop("meta", {})}, **more})
+        child = explained_child(kind, "management", {"metadata": {**meta, **more.pop("meta", {})}, **more})
         return child.state, child.message
 
     def status(type_: str, value: str, reason: str = "R", message: str = "words", generation: int = 2) -> Object:

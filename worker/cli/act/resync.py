@@ -8,10 +8,10 @@ from contextlib import suppress
 
 from rich.console import Console
 
-from activities.api.client import Described, phase_of
 from activities.api.conditions import READY
 from activities.api.meta import Model, find_condition
 from activities.api.order import OrderRef
+from activities.api.replies import Described, phase_of
 from activities.api.requests import LAST_RESYNC
 from activities.api.verdict import Verdict
 from activities.clients.errors import ClusterError

@@ -11,13 +11,7 @@ from typing import NamedTuple
 
 from pydantic import BaseModel
 
-from activities.api.controlplane import (
-    REFERENCE_FINALIZER,
-    ControlPlane,
-    is_prefix,
-    parse_plane,
-    parse_plane_without_entries,
-)
+from activities.api.controlplane import REFERENCE_FINALIZER, ControlPlane, parse_plane, parse_plane_without_entries
 from activities.api.meta import Model
 from activities.api.plane_spec import (
     AllowedProject,
@@ -28,6 +22,7 @@ from activities.api.plane_spec import (
     QuotaEndpoints,
     ServiceRegistrations,
 )
+from activities.api.prefixes import is_prefix
 from activities.clients.kube.cluster import Cluster, Object
 from activities.keystone import projects
 from activities.keystone.projects import quotas_of_project

@@ -28,7 +28,7 @@ from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregister
 from worker.cli.cluster.clients import describe_error, is_forbidden
 from worker.cli.cluster.reads import in_batches, list_control_planes
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, ok, warn
-from worker.cli.explain.report import child_kinds_in
+from worker.cli.explain.children import child_kinds_in
 from worker.cli.output.names import join_truncated, qualified_namespace
 
 AREA = "orders"

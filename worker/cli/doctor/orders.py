@@ -41,8 +41,8 @@ from worker.cli.cluster.orders import Order, OrderList, age, conditions_of
 from worker.cli.cluster.reads import in_batches
 from worker.cli.cluster.rotations import describe_expiry, expiry_of_order, waits_for_rotation
 from worker.cli.doctor.check import Check, fail, ok, report_error, skip, warn
+from worker.cli.explain.children import child_kinds_in
 from worker.cli.explain.remedies import remedy
-from worker.cli.explain.report import child_kinds_in
 from worker.cli.output.errors import runs_elsewhere
 from worker.cli.output.names import join_truncated, qualified_namespace
 

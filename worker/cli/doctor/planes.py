@@ -10,11 +10,12 @@ from contextlib import closing, suppress
 from datetime import datetime, timedelta
 
 from activities.api import conditions, gates, probed_login
-from activities.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane, is_prefix
+from activities.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane
 from activities.api.decision import parse_child
 from activities.api.kinds import CERTIFICATE, CONTROL_PLANE, KORC_DOMAIN, KORC_ROLE, MARIADB, SECRET
 from activities.api.meta import find_condition
 from activities.api.openbao import CLIENT, ONBOARDING
+from activities.api.prefixes import is_prefix
 from activities.api.secret import decode_secret_data
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object

@@ -18,7 +18,8 @@ from worker.cli.cluster.clients import CliClients
 from worker.cli.cluster.orders import Order, age, format_time_with_distance
 from worker.cli.cluster.rotations import CredentialDates, describe_expiry
 from worker.cli.explain import report, runs
-from worker.cli.explain.report import ExplainedChild, ExplainedCondition, ExplainReport
+from worker.cli.explain.children import ExplainedChild
+from worker.cli.explain.report import ExplainedCondition, ExplainReport
 from worker.cli.explain.runs import ExplainedRun, ExplainedStep
 from worker.cli.output import show
 from worker.cli.output.errors import print_stderr

@@ -14,10 +14,11 @@ from typing import Any, NamedTuple
 
 from pydantic import Field
 
-from activities.api.controlplane import MOST_NAMESPACES, ControlPlane, is_prefix, parse_plane
+from activities.api.controlplane import MOST_NAMESPACES, ControlPlane, parse_plane
 from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, NAMESPACE
 from activities.api.meta import Model
 from activities.api.naming import keystone_name_key
+from activities.api.prefixes import is_prefix
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
 from activities.keystone.adoption import is_order_tag

@@ -16,9 +16,10 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from activities.api.controlplane import ControlPlane, is_prefix
+from activities.api.controlplane import ControlPlane
 from activities.api.kinds import CONTROL_PLANE
 from activities.api.meta import Meta
+from activities.api.prefixes import is_prefix
 from activities.clients.kube.cluster import Object
 from activities.keystone.logins import clouds
 from activities.kinds.controlplane.logins import FILE_SECRET, password_ref

@@ -9,13 +9,14 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from activities.api.child import Child
-from activities.api.controlplane import ControlPlane, is_prefix, matching_entry_names, parse_plane
+from activities.api.controlplane import ControlPlane, parse_plane
 from activities.api.decision import parse_child
 from activities.api.declaration import DeclaredKinds
 from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, LEASE, NAMESPACE, Kind
 from activities.api.lockout import NAMESPACE_LABEL, Lockout
 from activities.api.meta import Model
 from activities.api.order import OrderRef
+from activities.api.prefixes import is_prefix, matching_entry_names
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster

@@ -55,7 +55,7 @@ from activities.keystone.steps.logins import deliver_password_of_unready_user
 from activities.keystone.steps.removal import read_importers
 from activities.kinds.controlplane import steps
 from activities.kinds.keystoneproject.steps import provision_project
-from activities.kinds.keystoneroleassignment.steps import withdraw_role
+from activities.kinds.keystoneroleassignment.teardown import withdraw_role
 from activities.kinds.keystoneservice import manifests as service
 from activities.kinds.keystoneservice.identity import FormerIdentity
 from activities.kinds.keystoneservice.steps.account import (

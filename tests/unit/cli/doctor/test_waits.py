@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.client import Rotated
+from activities.api.replies import Rotated
 from activities.api.requests import ROTATE
 from tests.support.registry import REGISTRY
 from worker.cli.act.rotate import RotationResult, exit_code
