@@ -2,9 +2,9 @@
 kept. Every step is safe to repeat. Existing roles, policies and configuration
 are kept, except for the operator's own policies.
 
-Pass --minimal to every step, unless CobaltCore uses the same OpenBao. Without
-it, the steps also create mounts, roles and policies that only CobaltCore uses,
-except in an OpenBao that already has a minimal layout.
+The steps create only what c5c3-orders uses. With --cobaltcore, or in an OpenBao
+that already has CobaltCore's layout, they also create the mounts, roles and
+policies that only CobaltCore uses.
 
 All settings are passed as arguments, and secrets are read from files ("-" is
 standard input). Variables such as BAO_TOKEN are ignored.
@@ -29,6 +29,10 @@ from deploy.openbao.kubernetes import Cluster, read_database_tenant
 from worker.runtime import start
 
 PROGRAM = "python -m deploy.openbao"
+_LAYOUT_UNKNOWN = (
+    "note: the token is not allowed to list OpenBao's roles and policies, so the setup created only what c5c3-orders"
+    " uses. If CobaltCore uses this OpenBao, repeat the command with --cobaltcore"
+)
 
 
 def _namespace(text: str) -> str:
@@ -38,7 +42,11 @@ def _namespace(text: str) -> str:
 
 
 _SERVER = (
-    Option(["--minimal"], is_flag=True, help="Create only what c5c3-orders uses. Omit it beside CobaltCore."),
+    Option(
+        ["--minimal/--cobaltcore"],
+        default=None,
+        help="Omit or create what only CobaltCore uses. Default: omit it, unless it is already there.",
+    ),
     Option(["--url"], required=True, help="OpenBao URL, such as https://openbao.shared-services.svc:8200"),
     Option(["--namespace", "openbao_namespace"], metavar="NAME", help="OpenBao (not Kubernetes) namespace."),
 )
@@ -116,8 +124,8 @@ STEPS = click.Group(
         _step("setup-policies", "Write the policies. Run it after setup-auth.", *connecting.OPTIONS, _OVERWRITE),
         _step("all", "Run setup-secret-engines, setup-auth and setup-policies.", *_AUTH),
         _step("setup-operator", "Bind the operator's role to another ServiceAccount.", *connecting.OPTIONS, *_OPERATOR),
-        _step("setup-database-tenant", "Configure the database connections of a ControlPlane.", *_DATABASE),
-        _step("setup-eso-tenant", "Create the External Secrets store for a namespace.", _NAMESPACE),
+        _step("setup-database-tenant", "Configure the database connections of the ControlPlane PLANE.", *_DATABASE),
+        _step("setup-eso-tenant", "Create the External Secrets store for NAMESPACE.", _NAMESPACE),
     ],
 )
 
@@ -144,15 +152,15 @@ def run(options: SimpleNamespace) -> None:
             _configure(bootstrap, cluster, reviewer, options)
         finally:
             _warn_about_extras(bootstrap.extra_access)
-        if bootstrap.why_minimal:
-            print(f"note: ran as with --minimal, because {bootstrap.why_minimal}", file=sys.stderr)
+        if bootstrap.is_layout_unknown:
+            print(_LAYOUT_UNKNOWN, file=sys.stderr)
 
 
 def _warn_about_extras(extra_access: Sequence[str]) -> None:
     if not extra_access:
         return
     lines = [
-        "warning: without --minimal, the setup includes access that c5c3-orders does not use:",
+        "warning: CobaltCore's layout includes access that c5c3-orders does not use:",
         *(f"  - {access}" for access in extra_access),
         "CobaltCore needs it. If you do not run CobaltCore, see docs/how-to/openbao.md#remove-unused-access",
     ]

@@ -89,7 +89,7 @@ class Reviewer:
 class Bootstrap:
     """The steps. Blocking.
 
-    minimal    omit the extras, even if OpenBao has no minimal layout yet
+    minimal    omit the extras. With None, they are omitted unless OpenBao already has CobaltCore's layout
     overwrite  also replace existing roles and policies
     report     receives one line for each object that is written or kept
     """
@@ -98,16 +98,16 @@ class Bootstrap:
         self,
         connection: Connection,
         *,
-        minimal: bool = False,
+        minimal: bool | None = None,
         overwrite: bool = False,
         report: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._client = connection.client()
         self._overwrite = overwrite
         self._report = report
-        self._minimal: bool | None = True if minimal else None
-        self.why_minimal = ""
-        """The reason for omitting the extras although `minimal` is not set."""
+        self._minimal = minimal
+        self.is_layout_unknown = False
+        """True if the extras were omitted because the token cannot read the layout."""
         self.extra_access: list[str] = []
         """Describes the extras of the steps that have run."""
 
@@ -155,7 +155,6 @@ class Bootstrap:
             raise BootstrapError(f"auth mount {layout.MANAGEMENT} is missing: run setup-auth first")
         texts = layout.policy_texts(mount["accessor"])
         if not self._is_minimal():
-            # Write these first, because `extras.are_omitted` would take an interrupted run for a minimal layout.
             for name in sorted(extras.POLICIES):
                 self._write_missing(f"sys/policies/acl/{name}", {"policy": texts[name]})
             self.extra_access += extras.POLICIES_ACCESS
@@ -183,21 +182,16 @@ class Bootstrap:
     def _is_minimal(self) -> bool:
         """True if the extras are omitted. It is decided once, so that all steps of a run agree."""
         if self._minimal is None:
-            self.why_minimal = self._reason_to_omit_extras()
-            self._minimal = bool(self.why_minimal)
+            self._minimal = not self._has_extras()
         return self._minimal
 
-    def _reason_to_omit_extras(self) -> str:
+    def _has_extras(self) -> bool:
         try:
-            mounts = [*self._read("sys/mounts").values(), *self._read("sys/auth").values()]
-            roles = self._list(f"auth/{layout.MANAGEMENT}/role")
-            policies = self._list("sys/policies/acl")
+            return extras.are_present(self._list(f"auth/{layout.MANAGEMENT}/role"), self._list("sys/policies/acl"))
         except PermissionDenied:
             # A token that is limited to one step keeps working, but must not add access to a minimal layout.
-            return "the token is not allowed to list OpenBao's mounts, roles and policies"
-        if extras.are_omitted([mount.get("description") for mount in mounts], roles, policies):
-            return "OpenBao was set up with that option, or some of the additional roles or policies were removed"
-        return ""
+            self.is_layout_unknown = True
+            return False
 
     def _attach_policy(self, policy: str, role: str) -> None:
         """Adds a policy to an existing role. OpenBao keeps the role's other fields."""
@@ -238,8 +232,7 @@ class Bootstrap:
         is_extra = path in extras.MOUNTS | extras.AUTHS
         alternative = ". c5c3-orders does not use this path, so you can pass --minimal instead" if is_extra else ""
         if found is None:
-            mark = {"description": extras.MARK} if self._is_minimal() else {}
-            self._write(f"{where}/{path}", body | mark)
+            self._write(f"{where}/{path}", body)
         elif found["type"] != body["type"]:
             raise BootstrapError(
                 f"{path} is mounted as {found['type']}, expected {body['type']}: move that mount to another path first"

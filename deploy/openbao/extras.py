@@ -1,14 +1,8 @@
-"""The parts of CobaltCore's layout that c5c3-orders does not use, and how a later run recognizes a layout without them.
-
-A run without `--minimal` must complete or repair a full layout, but add nothing to a minimal one. Two things tell them
-apart. A minimal run puts `MARK` into the description of each mount that it creates, in the same request, so even an
-interrupted run is recognized. Without a mark, the roles and policies decide: a full run writes the extra ones first, so
-if a later one exists, a missing extra was left out or removed on purpose.
-"""
+"""The parts of CobaltCore's layout that c5c3-orders does not use. The setup creates them only on request."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Set
+from collections.abc import Set
 
 from deploy.openbao import layout
 
@@ -16,8 +10,6 @@ MOUNTS = frozenset({"pki", "barbican"})
 AUTHS = frozenset({"kubernetes/control-plane", "kubernetes/hypervisor", "kubernetes/storage", "approle"})
 ROLES = frozenset({"eso-management", *(f"{service}-db" for service in layout.SERVICES)})
 POLICIES = frozenset({"eso-management", "ci-cd-provisioner", *(f"{service}-db-dynamic" for service in layout.SERVICES)})
-
-MARK = "Created by c5c3-orders openbao --minimal"
 
 MOUNTS_ACCESS = ("the secrets engines pki and barbican",)
 AUTH_ACCESS = (
@@ -38,15 +30,8 @@ def keystone_access(role: str, schema: str) -> str:
     return f"the database role {role}, which issues users with all privileges on Keystone's schema {schema}"
 
 
-def are_omitted(descriptions: Collection[str], roles: Set[str], policies: Set[str]) -> bool:
-    """True if an OpenBao with these mount descriptions, roles and policies has a minimal layout."""
-    if MARK in descriptions:
-        return True
-    if layout.BACKUP_DELETION not in policies:
-        # The setup has never finished. Any extra role shows an unfinished full run, or CobaltCore's own setup.
-        return layout.ORDER_DB in roles and ROLES.isdisjoint(roles)
-    if not policies >= POLICIES:
-        return True
+def are_present(roles: Set[str], policies: Set[str]) -> bool:
+    """True if an OpenBao with these roles and policies has CobaltCore's layout, and nobody has removed part of it."""
     # Without the product's roles, the auth mount is new, so the missing extra roles say nothing.
     has_own_role = layout.ORDER_DB in roles or layout.OPERATOR in roles
-    return has_own_role and not roles >= ROLES
+    return policies >= POLICIES and (roles >= ROLES or not has_own_role)

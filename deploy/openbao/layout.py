@@ -1,6 +1,6 @@
 """The product's layout in OpenBao: mounts, roles and policies. Pure data, one table each.
 
-The names are a contract: other programs and the product ask for exactly these. `extras` lists what `--minimal` omits.
+The names are a contract: other programs and the product ask for exactly these. `extras` lists CobaltCore's own.
 """
 
 from __future__ import annotations

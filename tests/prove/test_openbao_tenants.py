@@ -95,7 +95,7 @@ async def beside_cobaltcore(bank: Bank) -> AsyncIterator[Bank]:
     root, path = bank.connection.client(), f"sys/namespaces/{bank.plane}"
     root.write_data(path)
     made = replace(bank, connection=replace(bank.connection, namespace=bank.plane))
-    steps = Bootstrap(made.connection)
+    steps = Bootstrap(made.connection, minimal=False)
     steps.secret_engines()
     steps.auth(await openbao.token_reviewer(bank.stack), "c5c3-operator", "c5c3-system")
     steps.policies()

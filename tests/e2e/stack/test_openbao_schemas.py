@@ -134,7 +134,7 @@ def bank(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bank]:
     ):
         asyncio.run(openbao.initialise(made))
         asyncio.run(openbao.unseal(made))
-        steps = Bootstrap(openbao.connection(made))
+        steps = Bootstrap(openbao.connection(made), minimal=False)
         steps.secret_engines()
         reviewer = Reviewer("https://127.0.0.1:1", openbao.authority_pair(made).certificate.read_text(), JWT)
         steps.auth(reviewer, "c5c3-operator", "c5c3-system")

@@ -61,7 +61,7 @@ def connection(stack: Stack) -> Connection:
 
 
 def everything(connection: Connection, **options: Any) -> None:
-    steps = Bootstrap(connection, **options)
+    steps = Bootstrap(connection, **{"minimal": False, **options})
     steps.secret_engines()
     steps.auth(
         Reviewer("https://127.0.0.1:1", Path(connection.verify).read_text(), JWT), "c5c3-operator", "c5c3-system"
@@ -232,9 +232,12 @@ def test_client_certificate_is_required_from_files_or_a_secret(capsys: pytest.Ca
     assert "without --tls-secret: --cert, --key" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("options", ["--token s.secret", "--token-file " + "secret" * 200])
-def test_token_in_place_of_its_file_is_not_printed(options: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["all", "--url=https://b", "--ca=c", "--cert=c", "--key=k", *options.split()]) == 1
+def test_token_in_place_of_its_file_is_not_printed(capsys: pytest.CaptureFixture[str]) -> None:
+    command = ["all", "--url=https://b", "--ca=c", "--cert=c", "--key=k"]
+    assert main([*command, "--token-file", "secret" * 200]) == 1
+    for option in ("--token s.secret", "--token=s.secret"):
+        with pytest.raises(SystemExit, match="2"):
+            main([*command, *option.split()])
     error = capsys.readouterr().err
     assert "--token-file does not exist" in error
     assert "secret" not in error
@@ -243,7 +246,7 @@ def test_token_in_place_of_its_file_is_not_printed(options: str, capsys: pytest.
 def test_unreachable_server_gives_a_one_line_error(connection: Connection, tmp_path: Path) -> None:
     nowhere = Connection("https://127.0.0.1:1", connection.verify, connection.cert, "x")
     with pytest.raises(BootstrapError, match="request for sys/mounts failed"):
-        Bootstrap(nowhere).secret_engines()
+        Bootstrap(nowhere, minimal=True).secret_engines()
 
 
 @pytest.fixture
@@ -291,7 +294,7 @@ def test_kv_version_1_mount_is_refused(empty: Connection) -> None:
 
 
 def test_bootstrap_keeps_custom_pki_and_database_settings_unless_overwrite_is_set(empty: Connection) -> None:
-    steps, client, tenant = Bootstrap(empty), empty.client(), DatabaseTenant("openstack", "openstack", "127.0.0.1:1")
+    steps, client, tenant = Bootstrap(empty, minimal=False), empty.client(), TENANT
     role, config = (f"database/mariadb/{part}/keystone-openstack" for part in ("roles", "config"))
     steps.secret_engines()
     client.write_data("sys/mounts/pki/tune", data={"max_lease_ttl": "8760h"})
@@ -302,7 +305,7 @@ def test_bootstrap_keeps_custom_pki_and_database_settings_unless_overwrite_is_se
     assert client.read("sys/mounts/pki/tune")["data"]["max_lease_ttl"] == 8760 * 3600
     assert client.read(config)["data"]["allowed_roles"] == ["backup", "keystone-openstack", "order.openstack.*"]
     assert client.read(role)["data"]["default_ttl"] == 600
-    Bootstrap(empty, overwrite=True).database_tenant(tenant, "s3cret")
+    Bootstrap(empty, minimal=False, overwrite=True).database_tenant(tenant, "s3cret")
     assert client.read(role)["data"]["default_ttl"] == 48 * 3600
 
 
@@ -351,51 +354,56 @@ def mount_as_a_site_would(connection: Connection) -> None:
     client.write_data("sys/auth/kubernetes/management", data={"type": "kubernetes"})
 
 
+@pytest.mark.parametrize("options", [(), ("--minimal",)])
 @pytest.mark.parametrize("has_mounts", [False, True])
-def test_minimal_setup_creates_only_what_is_used_and_later_runs_add_nothing(empty, cli, has_mounts) -> None:
+def test_setup_creates_only_what_is_used_and_later_runs_add_nothing(empty, cli, has_mounts, options) -> None:
     if has_mounts:
         mount_as_a_site_would(empty)
-    assert cli("--minimal", steps=EACH_STEP) == ""
+    assert cli(*options, steps=EACH_STEP) == ""
     assert contents(empty) == MINIMAL
     assert empty.client().read("database/mariadb/config/keystone-openstack")
-    assert "ran as with --minimal" in cli(steps=EACH_STEP)
-    assert "warning" not in cli("--overwrite")
+    assert cli(steps=EACH_STEP) == cli("--overwrite") == ""
     assert contents(empty) == MINIMAL
+
+
+def test_cobaltcore_option_completes_a_minimal_layout(empty, cli) -> None:
+    cli()
+    cli("--cobaltcore")
+    assert contents(empty) == FULL
 
 
 @pytest.mark.parametrize(("steps", "has_mounts"), [("all setup-database-tenant", True), (EACH_STEP, False)])
-def test_first_run_without_minimal_creates_and_names_the_additional_access(empty, cli, steps, has_mounts) -> None:
+def test_cobaltcore_option_creates_and_names_the_additional_access(empty, cli, steps, has_mounts) -> None:
     if has_mounts:
         mount_as_a_site_would(empty)
-    warning = cli(steps=steps)
+    warning = cli("--cobaltcore", steps=steps)
     assert contents(empty) == FULL
     assert [path for path in FULL - MINIMAL if path.rpartition("/")[2] not in warning] == []
     assert "kv-v2/infrastructure/*" in warning
 
 
-def test_other_mounts_at_unused_paths_stop_only_a_run_without_minimal(empty, cli) -> None:
+def test_other_mounts_at_unused_paths_stop_only_the_setup_for_cobaltcore(empty, cli) -> None:
     client = empty.client()
     client.sys.enable_secrets_engine("transit", path="pki")
     client.sys.enable_secrets_engine("kv", path="barbican")
     client.sys.enable_auth_method("userpass", path="approle")
     theirs = contents(empty)
     with pytest.raises(BootstrapError, match=r"pki is mounted as transit.*pass --minimal"):
-        cli()
+        cli("--cobaltcore")
     cli("--minimal")
     cli()
     assert contents(empty) == MINIMAL | theirs
 
 
-@pytest.mark.parametrize("minimal", [True, False])
-def test_rerun_continues_with_the_same_layout_wherever_the_first_run_was_interrupted(empty, minimal) -> None:
+def test_rerun_stays_minimal_wherever_the_first_run_was_interrupted(empty) -> None:
     decisions = {}
 
     def decide_as_a_rerun(line: str) -> None:
         decisions[line] = Bootstrap(empty)._is_minimal()
 
-    everything(empty, minimal=minimal, report=decide_as_a_rerun)
+    everything(empty, minimal=None, report=decide_as_a_rerun)
     assert len(decisions) >= len(MINIMAL)
-    assert [line for line, is_minimal in decisions.items() if is_minimal != minimal] == []
+    assert [line for line, is_minimal in decisions.items() if not is_minimal] == []
 
 
 @pytest.mark.parametrize("first_write", ["sys/auth/kubernetes/management", f"{ROLES}/order-db"])
@@ -414,7 +422,7 @@ def test_minimal_run_on_existing_mounts_is_recognized_from_its_first_object(empt
 
 
 def test_full_layout_is_kept_by_a_minimal_run_and_repaired_by_a_run_without_the_option(empty, cli) -> None:
-    cli()
+    cli("--cobaltcore")
     cli("--minimal", "--overwrite")
     client = empty.client()
     assert contents(empty) == FULL
@@ -425,17 +433,19 @@ def test_full_layout_is_kept_by_a_minimal_run_and_repaired_by_a_run_without_the_
     assert contents(empty) == FULL
 
 
-def test_first_run_without_minimal_completes_the_layout_of_another_installer(empty, cli) -> None:
+def test_role_of_another_installer_is_not_taken_for_cobaltcores_layout(empty, cli) -> None:
     mount_as_a_site_would(empty)
     for role in ("eso-management", "eso-tenant", "order-db", "c5c3-operator"):
         bound = {"bound_service_account_names": role, "bound_service_account_namespaces": "a"}
         empty.client().write_data(f"{ROLES}/{role}", data=bound)
     cli()
+    assert contents(empty) == MINIMAL | {f"{ROLES}/eso-management"}
+    cli("--cobaltcore")
     assert contents(empty) == FULL
 
 
 def test_extras_that_were_removed_as_the_manual_describes_are_not_created_again(stack, empty, cli) -> None:
-    cli()
+    cli("--cobaltcore")
     (script,) = commands_under(ROOT / "docs" / "how-to" / "openbao.md", "Remove unused access")
     variables = part.OpenBao().exports(stack) | {"BAO_TOKEN": empty.token, "BAO_NAMESPACE": empty.namespace}
     variables["PATH"] = f"{part.program().parent}{os.pathsep}{os.defpath}"
@@ -456,7 +466,7 @@ def test_extras_that_were_removed_as_the_manual_describes_are_not_created_again(
     ],
 )
 def test_after_a_partial_removal_only_the_products_own_objects_are_restored(empty, cli, removed) -> None:
-    cli()
+    cli("--cobaltcore")
     for path in (*removed, KEYSTONE_ROLE):
         empty.client().delete(path)
     cli()
