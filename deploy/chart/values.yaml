@@ -117,7 +117,7 @@ standalone:
   # is ready.
   takeOver: false
   # Expose the Temporal UI on the pod's loopback interface, for use with `kubectl port-forward`. The UI has no
-  # authentication and accepts requests for any hostname.
+  # authentication.
   ui: true
   resources:
     # Resource requests for the single pod.

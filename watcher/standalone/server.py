@@ -26,6 +26,7 @@ from temporalio.client import Client
 from temporalio.service import RPCError
 
 from activities.api import search
+from watcher.standalone import ui
 from watcher.standalone.settings import TEMPORAL_PORT, UI_PORT, RunOptions
 from worker.runtime.startup import CannotStart
 
@@ -97,6 +98,7 @@ class TemporalServer:
         self.address = ""
         self.ui = ""
         self._program = program
+        self._proxy: asyncio.Server | None = None
         self._guard: subprocess.Popen[bytes] | None = None
         self._process: subprocess.Popen[str] | None = None
         self._last_lines = deque[str](maxlen=3)
@@ -115,7 +117,9 @@ class TemporalServer:
             if options.ui:
                 ui_port = choose_port(options.ui_port, UI_PORT, "--ui-port")
                 self.ui = f"http://{HOST}:{ui_port}"
-                flags.append(f"--ui-port={ui_port}")
+                private = ui.private_address()
+                self._proxy = await ui.serve((HOST, ui_port), private)
+                flags += [f"--ui-ip={private[0]}", f"--ui-port={private[1]}"]
             else:
                 flags.append("--headless")
             self._spawn([*flags, f"--port={port}", *_server_flags(namespace)])
@@ -140,6 +144,8 @@ class TemporalServer:
 
     def kill(self) -> None:
         """Kills the server, which has nothing to save, and returns when its ports are free."""
+        if self._proxy is not None:
+            self._proxy.close()
         if self._guard is not None:
             # macOS raises PermissionError if all processes in the group have already exited.
             with suppress(ProcessLookupError, PermissionError):
