@@ -44,7 +44,9 @@ class OutdatedRuns(Interceptor):
 
         class Check(WorkflowInboundInterceptor):
             async def execute_workflow(self, input: ExecuteWorkflowInput) -> Any:
-                if outdated_runs.terminate_if_outdated(workflow.info()):
+                # Nobody would restart the teardown of a vanished order. If its replay fails, Temporal retries the run.
+                is_restartable = not any(getattr(state, "orphaned", None) for state in input.args)
+                if is_restartable and outdated_runs.terminate_if_outdated(workflow.info()):
                     # Issue no command, so that the run fails and restarts if the termination has not succeeded.
                     await workflow.wait_condition(lambda: False)
                 return await super().execute_workflow(input)

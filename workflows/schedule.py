@@ -8,6 +8,8 @@ from datetime import datetime, timedelta
 from enum import Enum
 from typing import Any
 
+from pydantic import Field
+
 from activities.api import poll_intervals
 from activities.api.meta import Model
 from activities.api.payloads import InspectionState, StepInput
@@ -271,7 +273,8 @@ class RunState(Model):
     verdicts    the result of the last reconciliation
     late_until  the time until which a timed-out or abandoned step might still write
     orphaned    the input for a teardown if the order vanishes. It is set when the finalizer is added, because a
-                deletion that is already under way ignores the finalizer. A status write clears it
+                deletion that is already under way ignores the finalizer. A status write clears it. The cluster has no
+                copy of this field, so its stored name must not change
     resynced    the last value of the annotation that has requested a reconciliation
     inspection  the state of the kind's inspection
     """
@@ -282,7 +285,7 @@ class RunState(Model):
     late_until: datetime | None = None
     grace_until: datetime | None = None
     stuck_since: datetime | None = None
-    orphaned: StepInput | None = None
+    orphaned: StepInput | None = Field(None, alias="bereft")
     resynced: str = ""
     inspection: InspectionState = InspectionState()
 

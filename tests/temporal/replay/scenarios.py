@@ -17,6 +17,7 @@ from activities.api.payloads import FINISHED, RemovalOutcome
 from activities.api.verdict import Verdict, not_ready
 from activities.clients.errors import ClusterError, Conflict, OpenBaoError
 from activities.engine.errors import StepObsolete
+from activities.engine.steps import steps_of
 from activities.keystone import membership
 from activities.kinds.keystoneproject import reasons
 from activities.kinds.keystoneservice import reasons as service_reasons
@@ -346,7 +347,7 @@ async def _serves_a_tenant(flow: Flow) -> None:
         await flow.handle.execute_update("rotate")
     world.faults = {0: "Waiting"}
     await flow.resync_now()
-    for position, step in enumerate(kind.steps):
+    for position, step in enumerate(steps_of(kind)):
         world.faults = {position: ClusterError("applying a child", 403, "Forbidden", "no right")}
         await flow.resync_now()
         assert world.reasons[position] == step.condition.error
@@ -435,7 +436,7 @@ async def _serves_without_a_finalizer(flow: Flow, waits: dict[int, str], date: d
     world.faults, world.date = {}, date
     await flow.resync_now()
     refused = ClusterError("reading Secret", 403, "Forbidden", "no right")
-    world.faults = dict.fromkeys(range(len(world.declaration.steps)), refused)
+    world.faults = dict.fromkeys(range(len(steps_of(world.declaration))), refused)
     await flow.resync_now()
     world.faults = {}
     await flow.handle.signal("resync")

@@ -164,6 +164,28 @@ async def test_run_of_another_build_is_terminated_and_counts_as_no_failure(rollo
     await flow.stop()
 
 
+async def test_teardown_of_a_vanished_order_is_finished_by_another_build(rollout, monkeypatch):
+    flow, world = rollout.flow, rollout.world
+    settings = WorkerSettings(task_queue=rollout.queue)
+    world.order(finalized=False)
+
+    async def provision(_):
+        world.vanish()
+        return world.provisioned().outcome
+
+    world.provision, world.remove = provision, FakeWorld.left("a child to be gone")
+    async with assembly.build(rollout.env.client, settings, FIRST, world.activities()):
+        await flow.send_signal()
+        await until(lambda: "remove_project" in world.calls)
+        await flow.settled()
+    monkeypatch.setattr(assembly, "build_id", lambda: "later")
+    world.remove = FakeWorld.left()
+    async with assembly.build(rollout.env.client, settings, FIRST, world.activities()):
+        await flow.send_signal()
+        run = await until(flow.handle.describe, lambda run: run.status != WorkflowExecutionStatus.RUNNING)
+        assert run.status == WorkflowExecutionStatus.COMPLETED
+
+
 @pytest.mark.row("T06")
 async def test_run_goes_on_after_a_restart_of_the_same_build(rollout):
     flow = rollout.flow
