@@ -296,6 +296,8 @@ async def _wait_for_servers(ctx: DatabaseContext, awaited_servers: Sequence[str]
         try:
             await save_record(ctx, replace(record, waits_until=end))
         except ClusterError as error:
+            if error.transient:
+                raise
             _log.warning("the wait for the servers counts from the deletion: %s", error, extra=ctx.log)
             end = deleted_at + removal.SERVER_WAIT if deleted_at else now
     if now >= end:

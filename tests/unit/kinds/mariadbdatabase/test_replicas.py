@@ -269,6 +269,27 @@ async def test_wait_counts_from_the_deletion_if_the_record_cannot_be_saved(story
     assert await story.find("one") is None
 
 
+@in_memory(Databases)
+async def test_brief_failure_to_save_the_record_does_not_skip_the_wait(story):
+    replica = await with_replica(story)
+    await connected(story)
+    replica.up = story.engine.up = False
+    await story.delete("one")
+    await story.turns(2, 3600)
+    patch, failures = story.admin.patch, [ClusterError("patching Lease", 503, "ServiceUnavailable", "try again")]
+
+    async def failing_once(kind, namespace, name, change, *more, **named):
+        if failures and change.get("metadata", {}).get("annotations", {}).get("c5c3.io/waits-until"):
+            raise failures.pop()
+        return await patch(kind, namespace, name, change, *more, **named)
+
+    story.admin.patch = failing_once
+    story.engine.up = True
+    await story.turns(3, 10)
+    assert not failures
+    assert "to confirm" in await waits_for(story)
+
+
 @pytest.mark.parametrize("end", [rotate_now, revoke])
 @in_memory(Databases)
 async def test_repeated_command_closes_the_connections_of_a_server_that_has_caught_up(story, end):
