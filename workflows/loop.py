@@ -62,8 +62,6 @@ def failure_of(error: ActivityError, summary: str) -> StepFailed | OrderChanged:
 
 
 # -- the loop ----------------------------------------------------------------------------------------------------------
-# The loop of every order's workflow: receive signals, reconcile, report, wait, continue as new.
-#
 # A run begins with a reconciliation, and all state is in the cluster. So a lost, duplicated or reordered signal is
 # harmless, and a run can restart at any point. `schedule` decides how long the run waits.
 #

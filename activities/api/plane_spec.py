@@ -171,7 +171,7 @@ def describe_unknown_keys(keys: tuple[str, ...]) -> str:
 class ServiceRegistrations(Model):
     """Lists the namespaces, besides the plane's own, in which KeystoneServices are served.
 
-    `unknown_keys` is not in the object. `activities.api.plane_spec` sets it.
+    `unknown_keys` is not in the object. The parser below sets it.
     """
 
     allowed_namespaces: tuple[str, ...] = ()
@@ -266,7 +266,7 @@ class AssignmentFields(Model):
 class NamespaceAssignment(AssignmentFields):
     """Allows orders on one cluster, from one namespace or from all that match a prefix such as `pr-*`.
 
-    These fields are not in the object. `activities.api.plane_spec` sets them:
+    These fields are not in the object. The parser below sets them:
 
     unknown_keys    the path of each unknown key
     invalid         describes the first invalid value

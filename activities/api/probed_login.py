@@ -13,7 +13,7 @@ from activities.api.meta import Model, find_condition
 from activities.api.plane_spec import AdminCredential, ExternalKeystone, SecretKeyRef
 
 # -- legacy ------------------------------------------------------------------------------------------------------------
-# Supports ControlPlanes that became Ready before admin credentials were recorded (`activities.api.probed_login`).
+# Supports ControlPlanes that became Ready before admin credentials were recorded.
 #
 # Such a plane has a True `AdminCredentialReady` and no record, until its first probe after the upgrade.
 

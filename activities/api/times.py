@@ -27,7 +27,6 @@ def total_seconds(text: str, units: Mapping[str, float], number: str = DECIMAL) 
 
 
 # -- times -------------------------------------------------------------------------------------------------------------
-# Parses and formats times and durations, and computes back-offs.
 
 _COUNT = "[0-9]{1,15}"
 """Long enough for any duration. Bounded because the input is untrusted and `int` rejects thousands of digits."""

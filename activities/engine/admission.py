@@ -338,7 +338,6 @@ def _shows_signs_of_a_move(ref: OrderRef, order: ObservedOrder) -> bool:
 
 
 # -- admission ---------------------------------------------------------------------------------------------------------
-# Reads an order with its ControlPlane and lockouts, and runs the gates that decide whether its steps may start.
 
 
 class OrderReadResult(NamedTuple):

@@ -271,7 +271,7 @@ class ClusterNames:
 #
 # Children and claims keep the cluster name under which they were created, in their labels. The locator lists them by
 # the order's kind, namespace and name, so the result depends on neither spec, status nor UID. Those under one cluster
-# name are the order's if `cluster_names` counts that name for its cluster, or if an earlier reconciliation has
+# name are the order's if that name counts for its cluster, or if an earlier reconciliation has
 # transferred their claim to such a name. All others belong to another tenant's order of the same name.
 #
 # A cluster may also be registered twice without evidence. Both names then see the order, and the one that has its

@@ -100,7 +100,6 @@ class ProbeFilter:
 
 
 # -- context -----------------------------------------------------------------------------------------------------------
-# The context of one step: its input, clients that can only read, and the writer.
 
 
 class OtherKinds(Protocol):

@@ -233,17 +233,14 @@ def _report_collision(probe: Child, observed: Observed) -> ChildState:
 
 
 # -- services ----------------------------------------------------------------------------------------------------------
-# Decides on a service in Keystone's catalog and its endpoints, for the kinds that register one.
-#
 # Clients look an endpoint up by region. Where K-ORC serves Region, an endpoint has a **regional** child, which refers
 # to an import of the plane's region. Elsewhere it has a **plain** child. The two have different names, because
 # `regionRef` is immutable. Once K-ORC serves Region, each plain child that is Ready moves:
 #
 # 1. A probe shows that the regional child cannot adopt a foreign endpoint, and an import by id that no administrator
-#    has
-#    changed the plain child's endpoint.
-# 2. The regional child is created. It adopts that endpoint if it is in the region already, and otherwise makes a new
-#    one.
+#    has changed the plain child's endpoint.
+# 2. The regional child is created. It adopts that endpoint if it is in the region already, and otherwise makes
+#    a new one.
 # 3. The plain child is deleted. It is detached first if its endpoint may be the regional child's.
 #
 # So the catalog has the interface throughout, and a teardown at any point has a child that deletes each endpoint.

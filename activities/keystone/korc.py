@@ -17,8 +17,6 @@ from activities.api.meta import Condition, find_condition, is_condition_true
 from activities.api.times import parse_rfc3339
 
 # -- status ------------------------------------------------------------------------------------------------------------
-# Interprets the status that K-ORC writes on its objects.
-#
 # K-ORC reports through two conditions. `Available` is True once the resource exists in Keystone. `Progressing` has the
 # result of the latest attempt. After most errors K-ORC tries again by itself. After a **terminal** error it stops until
 # the spec changes.

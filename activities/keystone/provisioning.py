@@ -135,10 +135,8 @@ def take_claim(order: OrderRef, resource: ManagedResource, observed: Observed) -
 
 
 # -- provisioning ------------------------------------------------------------------------------------------------------
-# Decides on a managed child for which K-ORC could adopt an existing resource: probe, claim, then create.
-#
 # A child is created so that K-ORC cannot adopt anything for it (`activities.keystone.adoption`). The probe
-# reports a collision before anything is created (`activities.keystone.provisioning`).
+# reports a collision before anything is created.
 #
 # A child outlives an order whose finalizer was removed. The next order of that name may ask for another resource, so a
 # child is never edited into another identity (`activities.keystone.updates`).

@@ -1,4 +1,4 @@
-"""Makes sure that a deleted child's resource is gone from Keystone."""
+"""Chooses the credential that deletes a child, and makes sure that the child's resource is gone from Keystone."""
 
 from __future__ import annotations
 
@@ -151,8 +151,6 @@ def request_secret_release(child: Child, now: datetime) -> tuple[Write, ...]:
 
 
 # -- revocation --------------------------------------------------------------------------------------------------------
-# Makes sure that a deleted child's resource is gone from Keystone.
-#
 # K-ORC takes a failed list, a failed read of an application credential and a gateway's 404 for a missing resource. It
 # then releases the object, and the access stays. So the deletion of a role assignment or a credential has three stages:
 #

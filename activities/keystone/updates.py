@@ -189,8 +189,7 @@ def _request_reread(resource: ManagedResource) -> ChildState:
 #
 # - A child under its interim name has the ordered name in an annotation.
 # - If the order holds the claim for its spec, and the child's name is unclaimed, then the child was edited and the
-#   order
-#   was not. The child is corrected in place.
+#   order was not. The child is corrected in place.
 #
 # A KeystoneService can replace a block with other names, so `activities.kinds.keystoneservice.identity` decides for
 # that kind.
@@ -268,7 +267,7 @@ def _describe_edit(resource: ManagedResource, child: Child, to_restore: dict[str
 #
 # A write wakes K-ORC, which makes the resource match the whole spec. If the resource is gone, some versions search by
 # name again. So before each write, a probe imports the resource by its id. The write is blocked if the resource is
-# missing, and otherwise `activities.keystone.updates` compares it with the child.
+# missing, and otherwise it is compared with the child.
 #
 # Each `check_` function returns None if the write may proceed, and otherwise the state to report instead.
 

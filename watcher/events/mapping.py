@@ -23,7 +23,7 @@ from watcher.index.orders import OrderIndex
 from watcher.index.planes import Dependency, Place, PlaneViews
 
 # -- mapping -----------------------------------------------------------------------------------------------------------
-# Pure functions from a watched object to the orders that it concerns. `watcher.events.mapping` combines them.
+# Pure functions from a watched object to the orders that it concerns.
 
 Mapper = Callable[[str, Object], Iterable[OrderRef]]
 """A function that takes a cluster name and an object, and returns the orders that the object refers to."""

@@ -79,8 +79,7 @@ class TokenBucket:
 #   itself.
 #   For the same reason they are *held* while the order has no status for its current generation.
 # - A signal is *deferred* while its order waits for other orders (`watcher.index.references`). Each new event checks
-#   that
-#   wait again, and an urgent event, such as an edit or a revocation, cancels it.
+#   that wait again, and an urgent event, such as an edit or a revocation, cancels it.
 # - A due signal is dropped if the order is Ready and none of its events matters to a Ready order.
 # - A signal that Temporal rejects is retried with exponential backoff.
 
@@ -281,12 +280,9 @@ class Backlog:
 
 
 # -- the queue ---------------------------------------------------------------------------------------------------------
-# The work queue: keeps at most one pending signal per order, and retries it until Temporal accepts it.
-#
 # An order's first event is normally signaled at once. Events that follow shortly are merged (*folded*) into one signal,
 # which loses nothing because signals carry no data. An event that arrives while a signal is in flight causes another
-# signal. `watcher.queue.workqueue` has the rules for delaying or dropping a signal, and `watcher.queue.workqueue` the
-# limits.
+# signal. The sections above have the limits, and the rules for delaying or dropping a signal.
 #
 # Due signals are sent round-robin by tenant, so one tenant's batch does not delay the others. Among a tenant's own
 # orders, deletions and due rotations go first.

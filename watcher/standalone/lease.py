@@ -68,8 +68,7 @@ def _uid_in(identity: str) -> str:
 # be running although their watcher's Lease has expired.
 #
 # In a pod, the Lease lasts longer, because giving it up means a restart that loses all workflow histories. A restarted
-# container does not wait for it (`watcher.standalone.lease`). A process on a workstation would, so its Lease stays
-# short.
+# container does not wait for it. A process on a workstation would, so its Lease stays short.
 
 _DURATION_IN_POD_SECONDS = 90.0
 """The holder gives up after two thirds, which covers 45 s without the API server and the requests that then hang."""

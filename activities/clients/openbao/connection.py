@@ -92,8 +92,6 @@ def cause_of(text: str) -> str:
 
 
 # -- requests ----------------------------------------------------------------------------------------------------------
-# One connection to OpenBao: its token, its requests and its error messages.
-#
 # Credentials are passed explicitly. Environment variables, dotfiles and proxies are ignored. The client key is in an
 # anonymous in-memory file only while OpenSSL reads it.
 

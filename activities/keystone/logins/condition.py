@@ -164,8 +164,6 @@ def remark_in(message: str) -> str:
 
 
 # -- condition ---------------------------------------------------------------------------------------------------------
-# Builds the condition of an order's application credentials.
-#
 # It stays True during a rotation, because the live generation works. It turns False once the successor, or the
 # revocation of a replaced generation, has failed for minutes.
 

@@ -76,8 +76,6 @@ def _request_check_of_live(generations: Generations) -> tuple[Write, ...]:
 
 
 # -- writes ------------------------------------------------------------------------------------------------------------
-# Decides on the writes for an order's application credentials. `generations` has the rules.
-#
 # While `CredentialTerms.creation_blocker` is set, no new credential may be made, and a live one keeps working. That
 # takes three measures: `_decide_successor` creates no child, the user's login is withdrawn so that K-ORC cannot finish
 # a child that exists, and `_condition` reports the blocker. `decide_credentials` does all three for an order without a

@@ -177,8 +177,6 @@ def _paused_verdict(owner: str) -> Verdict:
 
 
 # -- decisions ---------------------------------------------------------------------------------------------------------
-# Decides on a CredentialRotation.
-#
 # A `reMint` acts once for each generation of the spec. The request and the status are two writes, so the status first
 # records which credential is to be replaced. The request is repeated only while that credential is still in use, and
 # while the request has had no other effect. For an application credential it can have two: it replaces the user's

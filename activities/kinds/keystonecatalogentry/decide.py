@@ -133,7 +133,6 @@ def _describe_taken(type_: ServiceType, probe: Child) -> str:
 
 
 # -- service and endpoints ---------------------------------------------------------------------------------------------
-# Decides on a KeystoneCatalogEntry: its type, and then its service and endpoints.
 
 CHILDREN = (ENDPOINTS, SERVICES, REGIONS, *PROOFS)
 

@@ -315,7 +315,7 @@ def _is_same_name(name: str, other: str) -> bool:
 # Decides on a KeystoneProject's condition and next writes, as a pure function of its observed children.
 #
 # `decide` is called again after every write, until it returns no more writes. It handles a project that the order
-# makes, and leaves one with `existing: true` to `activities.kinds.keystoneproject.decide`.
+# makes, and leaves one with `existing: true` to `decide_existing`.
 
 _RETAINS = {"Retain": True, "Delete": False}
 """Whether each `deletionPolicy` keeps the project. Without a policy, the child stays as it is."""

@@ -91,8 +91,6 @@ PLANE_USE = PlaneRequirements(
 
 
 # -- the declaration ---------------------------------------------------------------------------------------------------
-# MariaDBDatabase: a schema on the shared MariaDB, and a credential for it that OpenBao issues.
-#
 #
 
 DATABASE_READY = ConditionType(

@@ -317,7 +317,7 @@ def _overdue_at(order: DatabaseOrder, observed: Observed) -> datetime | None:
 # -- the schema --------------------------------------------------------------------------------------------------------
 # Decides whether a MariaDBDatabase may have its schema, and prepares the login to OpenBao.
 #
-# These decisions come before the role in OpenBao is written. `credential` has those that follow it.
+# These decisions come before the role in OpenBao is written. The section above has those that follow it.
 
 
 def decide_prerequisites(order: DatabaseOrder, key_labels: Mapping[str, str], observed: Observed) -> Decision:

@@ -64,8 +64,6 @@ def is_system_schema(name: str) -> bool:
 # -- users -------------------------------------------------------------------------------------------------------------
 # Builds the OpenBao role that issues a schema's database users, and the SQL scripts that check and revoke them.
 #
-# `activities.kinds.mariadbdatabase.sql` explains how OpenBao runs a script.
-#
 # A view, trigger, routine or event runs as its *definer*, the user that created it, and fails once that user is
 # dropped. So when the lease of a definer expires or is revoked, the user is locked and keeps its grant. A locked user
 # counts as revoked. So does a grant without an account, which is left when Galera is restored from a logical backup.

@@ -168,7 +168,6 @@ def similar_type(text: str) -> str | None:
 
 
 # -- orders ------------------------------------------------------------------------------------------------------------
-# `new service`: the orders that an OpenStack service needs.
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -98,8 +98,6 @@ def _row_with_name(rows: list[Row], name: str, message: str, hint: str = "") -> 
 
 
 # -- the commands ------------------------------------------------------------------------------------------------------
-# `plane assign` and `plane unassign`.
-#
 # Kubernetes replaces `namespaceAssignments` as a whole. So a command reads the plane, edits the list, and writes it
 # with the version that it has read. After a concurrent write it starts again.
 

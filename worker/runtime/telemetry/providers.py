@@ -78,8 +78,6 @@ class CoreMetrics:
 
 
 # -- providers ---------------------------------------------------------------------------------------------------------
-# Metrics behind /metrics, spans to an optional collector, and JSON logs.
-#
 # Metric names and labels are a public interface, so scope labels and `target_info` are disabled. Logs are not filtered
 # for secrets: callers must never pass one to a logger.
 

@@ -160,8 +160,6 @@ async def _record_loss(ctx: DatabaseContext) -> None:
 
 
 # -- the step ----------------------------------------------------------------------------------------------------------
-# The provisioning step of a MariaDBDatabase.
-#
 # It has three parts: the prerequisites in Kubernetes, the work in OpenBao, and the children that fetch the credential.
 # `activities.kinds.mariadbdatabase.provision` decides on the first and the last.
 
