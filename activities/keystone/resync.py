@@ -196,7 +196,7 @@ def _has_result(probe: Child, observed: Observed) -> bool:
     if probe.status.id and not korc.is_up_to_date(probe):
         # K-ORC writes the ID first and the rest of the status later. If the rest is overdue, accept the ID alone as the
         # result.
-        return not probe.status.conditions and korc.age(probe, observed.now) > korc.RESPONSE_TIME
+        return not probe.status.conditions and korc.age(probe, observed.now) > PATIENCE
     return korc.read_probe(probe) is not korc.ImportResult.PENDING
 
 

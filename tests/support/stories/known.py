@@ -242,6 +242,15 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
         K-ORC takes a turn between an id and the other status
         """,
     ),
+    "a disabled user whose probe a busy K-ORC reports with the id first": (
+        Tenants,
+        V3_PRE,
+        """
+        the credential is lost and restored with status; a minute passes
+        the administrator disables the user; 10 s pass
+        K-ORC takes a turn between an id and the other status; 10 s pass
+        """,
+    ),
     "a revoked credential that ends before its successor is delivered": (
         EditedPlane,
         V2_6,
