@@ -5,8 +5,11 @@ from __future__ import annotations
 import asyncio
 import json
 import re
+import shlex
+from copy import deepcopy
 
 import pytest
+import pytest_asyncio
 
 from activities.keystone import findings
 from deploy.local import kube
@@ -187,14 +190,30 @@ async def test_credentials_with_a_deleted_role_hide_no_other_team_and_their_reme
     assert await team.credential.logs_in()
 
 
+@pytest_asyncio.fixture
+async def earlier_crd(real_stack):
+    """A CRD without a schema for `secretStoreRef`. Only a value from before its schema makes a ControlPlane invalid."""
+    crd = (real_stack.stack, "management", "customresourcedefinitions", None, "controlplanes.c5c3.io")
+    versions = (await kube.get(*crd))["spec"]["versions"]
+    earlier = deepcopy(versions)
+    del earlier[0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["secretStoreRef"]
+    await kube.patch(*crd, {"spec": {"versions": earlier}})
+    yield
+    await kube.patch(*crd, {"spec": {"versions": versions}})
+
+
 @pytest.mark.prove
+@pytest.mark.usefixtures("earlier_crd")
 async def test_invalid_control_plane_and_empty_secret_store_hide_nothing_from_audit_or_doctor(real_stack, shell):
     valid = await kube.get(real_stack.stack, "management", "controlplanes.c5c3.io", "openstack", "cp")
-    spec = {**valid["spec"], "quota_endpoints": "https://nova.example.org"}
+    spec = {**valid["spec"], "secretStoreRef": "openbao"}
     meta = {"namespace": "team-a", "name": "invalid"}
     plane = {"apiVersion": valid["apiVersion"], "kind": "ControlPlane", "metadata": meta, "spec": spec}
     store = {"apiVersion": "external-secrets.io/v1", "kind": "SecretStore", "metadata": meta}
-    await kube.apply(real_stack.stack, "management", [plane, store])
+    # The API server needs a moment to use the changed CRD.
+    create = f"echo {shlex.quote(json.dumps(plane))} | kubectl create -f - || true"
+    await until(lambda: shell.run(create), lambda output: "invalid created" in output)
+    await kube.apply(real_stack.stack, "management", [store])
     try:
         selected = json.loads(await shell.run(f"{AUDIT} || true"))
         everything = json.loads(await shell.run("c5c3-orders audit -o json || true"))
@@ -205,6 +224,6 @@ async def test_invalid_control_plane_and_empty_secret_store_hide_nothing_from_au
     unchecked = [each["order"] for each in everything["findings"] if each["problem"] == "not checked"]
     assert unchecked == ["ControlPlane:team-a/invalid"]
     texts = [check["text"] for check in checks]
-    assert any(text.startswith("ControlPlane team-a/invalid is invalid: spec.quota_endpoints") for text in texts)
+    assert any(text.startswith("ControlPlane team-a/invalid is invalid: spec.secretStoreRef") for text in texts)
     assert any(text.startswith("openstack/cp: the admin credential is ready") for text in texts)
     assert not any("unexpected data" in text for text in texts)

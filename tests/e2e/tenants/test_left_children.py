@@ -9,6 +9,7 @@ from deploy.local import kube
 from deploy.local.parts import openbao
 from tests.support.stack.stage import Plane, unique, until
 from tests.support.stack.tenants import Tenant
+from tests.support.upgrades.installing import CHECKOUT
 
 pytestmark = pytest.mark.timeout(900)
 LEFT = "by an earlier order with the same name"
@@ -38,7 +39,7 @@ async def test_leftover_user_cannot_be_renamed_to_a_reserved_name_by_a_new_order
     assert (await real_stack.keystone.request("GET", f"/users/{id_}"))["user"]["name"] == user.name
 
 
-async def test_former_teams_password_stops_working_when_the_next_team_orders_the_same_user(real_stack):
+async def test_former_teams_password_stops_working_when_its_user_is_handed_over(real_stack):
     here, plane, team = real_stack.stack, Plane(unique("cp"), unique("plane")), unique("team")
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": team}}
     spec = {"services": {"keystone": {"mode": "Managed"}}, "infrastructure": {"database": {"host": "db"}}}
@@ -53,7 +54,9 @@ async def test_former_teams_password_stops_working_when_the_next_team_orders_the
         await until(lambda: kube.get(here, "management", "namespaces", None, team), lambda live: live is None)
         await kube.apply(here, "management", [namespace])
 
-        await tenant.ready(tenant.user)
+        await (await tenant.user.place()).wait_for_message("UserReady", "hand-over")
+        await CHECKOUT.run(real_stack, "hand-over", team, f"--plane={plane.namespace}/{plane.name}")
+        await tenant.user.is_ready()
         assert await real_stack.keystone.login(tenant.name, former) is None
         assert await real_stack.keystone.login(tenant.name, (await tenant.user.delivered())["password"])
     finally:
