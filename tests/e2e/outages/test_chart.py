@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 from collections.abc import AsyncIterator, Callable
+from ipaddress import ip_address
 from pathlib import Path
 
 import psutil
@@ -119,7 +120,10 @@ async def test_orders_stay_served_through_a_helm_upgrade_to_standalone_mode_and_
     await order.gone()
     assert pod.process
     sockets = [each for child in psutil.Process(pod.process.pid).children() for each in child.net_connections()]
-    assert {each.laddr.ip for each in sockets if each.status == psutil.CONN_LISTEN} == {"127.0.0.1"}
+    listening = {each.laddr for each in sockets if each.status == psutil.CONN_LISTEN}
+    (ui,) = [address for address in listening if address.port in range(6665, 6670)]
+    assert ip_address(ui.ip).is_loopback
+    assert {address.ip for address in listening - {ui}} == {"127.0.0.1"}
 
     await product.helm("upgrade", RELEASE, PRODUCT, values=product.values)
     assert await product.get("deployments", "c5c3-orders") is None

@@ -23,7 +23,7 @@ from deploy.local.provide import rabbitmq as installed
 from deploy.local.provide import venvs
 from tests.support.stack.databases import Estate, estate
 from tests.support.stack.shell import Shell
-from tests.support.stack.stage import PLANES, Object, Plane, Stage, unique
+from tests.support.stack.stage import PLANES, Object, Plane, Stage, unique, until
 from tests.support.stack.tenants import Ordered
 
 HAS_BROKER = rabbitmq.has_broker(stack.home())
@@ -111,7 +111,14 @@ class Vhost(Ordered):
 
     async def users(self) -> list[int]:
         """The generations that the broker has."""
-        names = [each["name"] for each in await rabbitmq.request(self.stage.stack, "GET", "/users")]
+
+        async def listed() -> list[Object] | None:
+            # The broker answers 500 if a user is deleted while it builds the list.
+            with suppress(aiohttp.ClientResponseError):
+                return await rabbitmq.request(self.stage.stack, "GET", "/users")
+            return None
+
+        names = [each["name"] for each in await until(listed, bool, 5)]
         return sorted(int(name.rpartition("-v")[2]) for name in names if name.startswith(f"{self.vhost}-v"))
 
     async def row(self) -> Object | None:
