@@ -117,8 +117,12 @@ def next_manifest(desired: Mapping[str, Any], live: Child | None, marker: str, *
 def _project_tags(live: Child | None, marker: str) -> list[str]:
     """Returns the order's tag for a new Project, and the present tags for an existing one."""
     if live is None:
-        return [f"{_TAG}{marker}"]
+        return [order_tag(marker)]
     return declared_resource(live).get("tags") or []
+
+
+def order_tag(marker: str) -> str:
+    return f"{_TAG}{marker}"
 
 
 def manual_changes(child: Child, probe: Child) -> dict[str, Any]:

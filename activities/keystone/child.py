@@ -144,7 +144,8 @@ _READ_ONLY_DOMAIN = (
     " Keystone cannot create users in an LDAP domain. If the ControlPlane's domain uses LDAP, its admin needs a"
     " project in an SQL domain."
 )
-_NO_LOGIN = {"secretName": "c5c3-let-go", "cloudName": "none"}
+NO_LOGIN = {"secretName": "c5c3-let-go", "cloudName": "none"}
+"""A `cloudCredentialsRef` to a Secret that never exists, so that K-ORC sends nothing to Keystone."""
 _DETACHED = (
     "this order may not own the Keystone resource, so the resource will be kept when its K-ORC object is deleted"
 )
@@ -392,13 +393,13 @@ def detach_without_login(child: Child, log: str = _DETACHED) -> Write:
     Any write wakes K-ORC. With a working `cloudCredentialsRef`, it would first adopt or change the resource of that
     name. `switch_credentials_ref` restores the reference once the child is being deleted.
     """
-    spec = {"managedOptions": {"onDelete": "detach"}, "cloudCredentialsRef": _NO_LOGIN}
+    spec = {"managedOptions": {"onDelete": "detach"}, "cloudCredentialsRef": NO_LOGIN}
     return patch(reference_to(child), {"spec": spec}, operation=WriteOperation.DETACH, log=log)
 
 
 def has_no_login(child: Child) -> bool:
     """True for a child that `detach_without_login` has written."""
-    return child.spec.get("cloudCredentialsRef") == _NO_LOGIN
+    return child.spec.get("cloudCredentialsRef") == NO_LOGIN
 
 
 def set_deletion_policy(child: Child, *, retain: bool) -> Write:

@@ -21,6 +21,7 @@ from activities.api.kinds import (
 from activities.api.lockout import Lockout
 from activities.api.naming import keystone_name_key
 from activities.api.removal import (
+    ChildDeclaration,
     LockoutProgress,
     RemovalDecision,
     access_done,
@@ -32,9 +33,9 @@ from activities.api.removal import (
     progress_from_removal,
 )
 from activities.delivery.overlap import CREDENTIAL, VALUE
-from activities.keystone import adoption, disabling, korc, revocation
+from activities.keystone import adoption, confirmation, disabling, korc, revocation
 from activities.keystone.child import has_no_login
-from activities.keystone.declared import ASSIGNMENTS, PROOFS, SECRETS
+from activities.keystone.declared import ASSIGNMENTS, ENDPOINTS, PROOFS, SECRETS, USERS
 from activities.keystone.disabling import StateBeforeLockout
 from activities.keystone.logins import passwords
 from activities.keystone.logins.credentials import decide_revocations
@@ -57,7 +58,20 @@ def decide_user(children: ChildManifests, lockout: Lockout, observed: Observed) 
         progress = _undo(user, children, lockout, observed)
     else:
         progress = _lock_out(user, children, lockout, observed)
+    progress = merge_progress([progress, _confirm_deletions(USERS, children, observed)])
     return disabling.with_probe_cleanup(progress, children, observed)
+
+
+def _confirm_deletions(declaration: ChildDeclaration, children: ChildManifests, observed: Observed) -> LockoutProgress:
+    """Finishes the deletion of a user or endpoint whose child is gone, because its teardown may have stopped."""
+
+    def keeps(name: str) -> bool:
+        suffix, is_helper, _ = name.removeprefix(children.marks.prefix).partition(confirmation.HELPER)
+        return not is_helper or children.find_owned(declaration.resource, suffix, observed) is not None
+
+    removal = decide_removal((declaration,), children.marks, children.plane, observed, keeps)
+    title = f"deleted {declaration.resource.kind.lower()}"
+    return progress_from_removal(title, removal) if removal.remaining else nothing_to_do()
 
 
 def _lock_out(user: Child, children: ChildManifests, lockout: Lockout, observed: Observed) -> LockoutProgress:
@@ -162,7 +176,7 @@ def _patch_password(user: Child, number: int, children: ChildManifests, probe: C
 
 def decide_endpoints(children: ChildManifests, lockout: Lockout, observed: Observed) -> LockoutProgress:
     """Disables each of the order's endpoints, or enables it again for an undo."""
-    parts = []
+    parts = [_confirm_deletions(ENDPOINTS, children, observed)]
     for endpoint in sorted(observed.of_kind(KORC_ENDPOINT), key=lambda child: child.metadata.name):
         if not children.marks.may_sweep(KORC_ENDPOINT, endpoint.metadata) or not _has_resource(endpoint):
             continue
@@ -177,8 +191,8 @@ def decide_endpoints(children: ChildManifests, lockout: Lockout, observed: Obser
 
 def _has_resource(endpoint: Child) -> bool:
     """True for a managed child whose endpoint exists, or may still be made."""
-    if adoption.keeps_resource_on_delete(endpoint):
-        # Skip imports and detached Endpoints, because they do not manage a Keystone endpoint.
+    if adoption.keeps_resource_on_delete(endpoint) or endpoint.metadata.name.endswith(confirmation.ADOPTER):
+        # Skip imports, adopters and detached Endpoints, because they do not manage one of the order's endpoints.
         return False
     return bool(endpoint.status.id) or korc.may_recover(endpoint)
 

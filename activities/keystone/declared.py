@@ -111,7 +111,11 @@ REVOKE_CREDENTIALS = AccessCutoff(
     trace_kinds=(kinds.KORC_PROJECT, kinds.SECRET),
 )
 WITHDRAW_ROLES = AccessCutoff("withdraw its roles", kinds.KORC_ROLE_ASSIGNMENT, trace_kinds=(kinds.KORC_ROLE,))
-DISABLE_ENDPOINTS = AccessCutoff("disable its endpoints", kinds.KORC_ENDPOINT)
+DISABLE_ENDPOINTS = AccessCutoff("disable its endpoints", kinds.KORC_ENDPOINT, for_orphans=False)
+"""Other teams depend on an endpoint, so only the platform team decides to disable it."""
 DISABLE_PROJECT = AccessCutoff(
-    "disable its project if the order created it", kinds.KORC_PROJECT, applies=lambda lockout: lockout.covers_projects
+    "disable its project if the order created it",
+    kinds.KORC_PROJECT,
+    applies=lambda lockout: lockout.covers_projects,
+    for_orphans=False,
 )

@@ -8,7 +8,7 @@ one too. So only an import that resolves shows that Keystone works. `look_up` ha
 resource is gone if its probe is empty, and a proof that is made afterwards resolves within `TRUST`.
 
 An outage could still end between the two. So callers also make a proof first wherever a wrong result would last: before
-a deletion, and before a resync or a lockout records that a resource is gone.
+a deletion, and before a resync or a lockout records that a resource is gone. After a failed proof, `look_up` does too.
 
 The probe before a creation (`provision.probing`) needs no proof, because the child cannot adopt a foreign resource.
 """
@@ -29,7 +29,7 @@ from activities.api.kinds import KORC_DOMAIN, KORC_ROLE, Kind
 from activities.api.ownership import OwnershipMarks
 from activities.api.removal import SWEPT_WITH
 from activities.keystone import korc
-from activities.keystone.child import check_writable, switch_credentials_ref
+from activities.keystone.child import check_writable, force_korc_retry, switch_credentials_ref
 from activities.keystone.probing import has_lost_resource
 
 TRUST = timedelta(seconds=30)
@@ -226,11 +226,14 @@ def _create_probes(lookup: Lookup, observed: Observed) -> LookupPending:
         missing = [write(WriteOperation.CREATE, probe) for probe in lookup.probes if observed.get(probe) is None]
         return pending_lookup(lookup.message, observed.get(lookup.probes[0]), *missing)
     outdated = former.spec.get("import") != lookup.proof["spec"]["import"]
-    is_over = _is_resolved(former) or is_given_up(former, observed.now) or outdated
-    # Delete the previous proof import only after it has finished, so that the probes are not recreated in a loop during
-    # an outage.
-    if is_over and not former.deleting:
+    if former.deleting:
+        return pending_lookup(lookup.message, former)
+    if _is_resolved(former) or outdated:
         return pending_lookup(lookup.message, former, _delete(former))
+    # Repeat the probes only once the proof shows that the outage is over, so that it cannot end right after them.
+    has_stopped = korc.terminal_error(former) is not None
+    if has_stopped and observed.now - (korc.reported_at(former) or observed.now) >= _RETRY:
+        return pending_lookup(lookup.message, former, force_korc_retry(former, observed.now))
     return pending_lookup(lookup.message, former)
 
 

@@ -1,4 +1,4 @@
-"""Chooses the credential that deletes a child, and makes sure that the child's resource is gone from Keystone."""
+"""Chooses the credential that deletes a child, and builds the confirmation of a revoked role or credential."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from activities.api.child import Child
-from activities.api.children import ChildState, Phase
+from activities.api.children import ChildState
 from activities.api.controlplane import ControlPlane
 from activities.api.decision import (
     Body,
@@ -20,7 +20,6 @@ from activities.api.decision import (
     patch,
     reference,
     reference_to,
-    write,
 )
 from activities.api.kinds import (
     KORC_APPLICATION_CREDENTIAL,
@@ -37,20 +36,15 @@ from activities.api.ownership import OwnershipMarks
 from activities.api.removal import SWEPT_WITH
 from activities.api.times import parse_rfc3339, rfc3339
 from activities.keystone import adoption, korc
-from activities.keystone.child import decide_spec, switch_credentials_ref
+from activities.keystone.child import switch_credentials_ref
+from activities.keystone.confirmation import ADOPTER, await_record, confirm_gone
 from activities.keystone.lookup import (
     BY_FILTER,
     PROBE,
     PROOF_AFTER,
     Lookup,
-    LookupPending,
-    ResourceFound,
     confirm_resource_exists,
-    is_fresh,
-    is_given_up,
     is_importable,
-    look_up,
-    pending_lookup,
     proof_for,
     temporary_child,
     with_import_spec,
@@ -151,14 +145,8 @@ def request_secret_release(child: Child, now: datetime) -> tuple[Write, ...]:
 
 
 # -- revocation --------------------------------------------------------------------------------------------------------
-# K-ORC takes a failed list, a failed read of an application credential and a gateway's 404 for a missing resource. It
-# then releases the object, and the access stays. So the deletion of a role assignment or a credential has three stages:
-#
-# 1. A probe records the child's resource. The child is deleted once a proof has resolved with the login that deletes.
-# 2. Once the child is gone, the resource is looked up (`lookup`).
-# 3. If it is found, a child that can only adopt it is created and deleted, and the lookup is repeated.
-#
-# This section has the first stage and the record, and the next section has the other two.
+# The first stage of `confirmation` for a role assignment or an application credential. Its record is a probe for the
+# role or the project, with the filter that finds the resource.
 
 REVOKES = "c5c3.io/revokes"
 """Annotation of a probe: the filter that finds the resource of the child that is being revoked, as JSON."""
@@ -174,8 +162,8 @@ SUBSTITUTES = {"roleRef": (KORC_ROLE, "-role-probe"), "groupRef": (KORC_KEYSTONE
 """Kind and suffix of the import that stands in for a deleted import of the order, by the field that refers to it."""
 PROJECT_SUBSTITUTE = "-project-probe"
 """Suffix of the import that stands in for the object of another order's project."""
-ADOPTER = "-adopter-probe"
-"""Suffix of the child that adopts a resource which K-ORC has left in Keystone, in order to delete it."""
+NEVER_CREATED = "c5c3-never-created"
+"""The `secretRef` of a credential that K-ORC may find and delete, but cannot create."""
 
 _SINCE = "c5c3.io/revoking-since"
 """Annotation of a credential: when its revocation began."""
@@ -215,7 +203,7 @@ def revocation_marker(kind: Kind) -> tuple[Kind, str]:
 def decide_revocation(
     child: Child, proof_state: ChildState, marks: OwnershipMarks, plane: ControlPlane, observed: Observed
 ) -> ChildState:
-    """Prepares the deletion of a role assignment or credential (stage 1 above). Returns READY once it may be deleted.
+    """Prepares the deletion of a role assignment or credential. Returns READY once it may be deleted.
 
     By then a probe records how to find the resource, and Keystone has answered the login that will delete it.
 
@@ -226,18 +214,8 @@ def decide_revocation(
     if child.kind == KORC_APPLICATION_CREDENTIAL and id_ != korc.NO_ID and korc.authenticates_as_user(child):
         return _verify_user_credential(child, probe, proof_state, marks, plane, observed)
 
-    recorded = decide_spec(with_import_spec(probe, plane.managed_cred_ref, {"id": id_}), marks, observed)
-    message = PROBED[child.kind].message
-    if not recorded.ready or recorded.child is None:
-        return ChildState(phase=recorded.phase, message=f"{message}: {recorded.message}", writes=recorded.writes)
-    # A recently resolved probe already shows that Keystone accepts the admin credential, so no separate check is
-    # needed.
-    if is_fresh(recorded.child, observed.now):
-        return recorded
-    if not (recorded.child.status.id or recorded.child.status.conditions):
-        # K-ORC has not reconciled the probe yet, so keep waiting.
-        return pending_lookup(message, recorded.child).state()
-    return proof_state
+    record = with_import_spec(probe, plane.managed_cred_ref, {"id": id_})
+    return await_record(record, PROBED[child.kind].message, proof_state, marks, observed)
 
 
 def _verify_user_credential(
@@ -412,7 +390,7 @@ def imported_id(probe: Child | None) -> str:
 
 
 # -- confirmation ------------------------------------------------------------------------------------------------------
-# Confirms that a deleted role assignment or credential is gone from Keystone: stages 2 and 3 above.
+# The lookup and the adopter with which `confirmation` makes sure that a role assignment or credential is gone.
 #
 # A project may outlive its K-ORC object, because it is retained or was only imported. So if the probe for a role cannot
 # use that object, the revocation imports the project by its id. It does the same for the role or the group if the
@@ -421,47 +399,13 @@ def imported_id(probe: Child | None) -> str:
 
 
 def confirm_revocation(revocation: Revocation, plane: ControlPlane, observed: Observed) -> ChildState:
-    """Confirms a revocation after the child's deletion. READY means that the resource is gone.
-
-    If the resource is still found, a temporary child adopts it and is deleted, which deletes the resource.
-    """
-    login = plane.managed_cred_ref
-    message = PROBED[revocation.kind].message
-    lookup_spec = _lookup_of(revocation, plane, observed)
-    probe = lookup_spec.probes[-1]
-    adopter = revocation.child(ADOPTER)
-    live_adopter = observed.get(adopter)
-    if (
-        live_adopter is not None
-        and not live_adopter.deleting
-        and (switch := switch_credentials_ref(live_adopter, login))
-    ):
-        # The ControlPlane's credential has changed, so update the adopting object first.
-        return pending_lookup(message, live_adopter, *switch).state()
-
-    match look_up(lookup_spec, observed):
-        case ResourceFound(live) if not korc.is_available(live):
-            # The probe has no usable result, because several resources match or K-ORC has reported only the ID so far.
-            repeat = (write(WriteOperation.DELETE, probe),) if is_given_up(live, observed.now) else ()
-            return pending_lookup(message, live, *repeat).state()
-        case ResourceFound() if live_adopter is None:
-            # The child is gone, but its resource is still in Keystone. Adopt the resource with a temporary object,
-            # whose deletion will remove it.
-            adopting = _adopter_manifest(adopter, probe["spec"]["import"]["filter"], login)
-            return LookupPending(message, (write(WriteOperation.CREATE, adopting),)).state()
-        case ResourceFound():
-            # Delete the probe, so that the lookup is repeated after the adopting object is gone.
-            return LookupPending(message, (write(WriteOperation.DELETE, probe),)).state()
-        case _ if live_adopter is not None:
-            # Delete the adopting object only after K-ORC has reconciled it. Otherwise, the resource would stay in
-            # Keystone.
-            is_due = live_adopter.status.conditions and not live_adopter.deleting
-            deletion = (write(WriteOperation.DELETE, adopter),) if is_due else ()
-            return pending_lookup(message, live_adopter, *deletion).state()
-        case LookupPending() as unfinished:
-            return unfinished.state()
-        case _:
-            return ChildState(phase=Phase.READY)
+    """Confirms a revocation after the child's deletion. READY means that the resource is gone."""
+    search = _lookup_of(revocation, plane, observed)
+    resource = dict(search.probes[-1]["spec"]["import"]["filter"])
+    if revocation.kind == KORC_APPLICATION_CREDENTIAL:
+        resource["secretRef"] = NEVER_CREATED
+    spec = {"cloudCredentialsRef": plane.managed_cred_ref, "managementPolicy": "managed", "resource": resource}
+    return confirm_gone(search, {**revocation.child(ADOPTER), "spec": spec}, observed)
 
 
 def _lookup_of(revocation: Revocation, plane: ControlPlane, observed: Observed) -> Lookup:
@@ -575,12 +519,3 @@ def _lacks_domain(child: Child, observed: Observed) -> bool:
         return False
     domain = observed.children.get(ObjectKey(KORC_DOMAIN, child.metadata.namespace, domain_of(child)))
     return domain is None or _will_not_resolve(domain)
-
-
-def _adopter_manifest(body: Body, filter_: Body, login: Body) -> dict[str, Any]:
-    """Returns the manifest of a managed child that adopts the revoked resource."""
-    resource = dict(filter_)
-    if body["kind"] == KORC_APPLICATION_CREDENTIAL:
-        # Refer to a Secret that never exists, so that K-ORC can adopt the credential but cannot create a new one.
-        resource["secretRef"] = "c5c3-never-created"
-    return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "managed", "resource": resource}}

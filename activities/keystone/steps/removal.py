@@ -22,7 +22,7 @@ from activities.engine.context import StepContext
 from activities.engine.projection import Projection
 from activities.engine.steps import compensations_of, implements
 from activities.engine.teardown import delete_children
-from activities.keystone import adoption, legacy, projects
+from activities.keystone import adoption, confirmation, legacy, projects
 from activities.keystone.removal import KORC, decide_consumers
 from activities.keystone.revocation import projects_of_other_orders, revocations, substitute_imports
 
@@ -103,22 +103,22 @@ async def read_importers(ctx: StepContext, projection: Projection) -> None:
     A KeystoneService's project is kept only for a KeystoneProject. Among services, it goes with the one that made it.
     """
     namespace = ctx.inputs.order.plane_namespace
-    for project in projection.observed.of_kind(KORC_PROJECT):
-        if projects.is_import(project) or not ctx.marks.owns(project.metadata):
-            continue
-        # A Project restored from a backup has no Keystone ID yet, so `None` selects the imports of any project.
-        selectors: list[dict[str, str | None]] = [{projects.IMPORTS: project.status.id or None}]
-        if ctx.kind.resource == KEYSTONE_PROJECT:
-            selectors.append({_OF_A_SERVICE: None})
-        lists = (
-            list_in_plane_namespaces(ctx.management, KORC_PROJECT, namespace, labels=labels) for labels in selectors
-        )
-        for others in await run_concurrently(*lists):
-            for other in others:
-                # Skip objects that look like this order's own, or the removal would delete what an earlier order of the
-                # same name left in another ControlPlane's namespace.
-                if not ctx.marks.owns(parse_child(KORC_PROJECT, other).metadata):
-                    projection.record(KORC_PROJECT, other)
+    # A Project restored from a backup has no Keystone ID yet, so `None` selects the imports of any project.
+    ids = {
+        project.status.id or projects.imported_id(project) or None
+        for project in projection.observed.of_kind(KORC_PROJECT)
+        if ctx.marks.owns(project.metadata) and (not projects.is_import(project) or confirmation.is_record(project))
+    }
+    selectors: list[dict[str, str | None]] = [{projects.IMPORTS: id_} for id_ in sorted(ids, key=str)]
+    if selectors and ctx.kind.resource == KEYSTONE_PROJECT:
+        selectors.append({_OF_A_SERVICE: None})
+    lists = (list_in_plane_namespaces(ctx.management, KORC_PROJECT, namespace, labels=labels) for labels in selectors)
+    for others in await run_concurrently(*lists):
+        for other in others:
+            # Skip objects that look like this order's own, or the removal would delete what an earlier order of the
+            # same name left in another ControlPlane's namespace.
+            if not ctx.marks.owns(parse_child(KORC_PROJECT, other).metadata):
+                projection.record(KORC_PROJECT, other)
 
 
 async def read_assignment_references(ctx: StepContext, projection: Projection) -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from deploy.local import kube
 from tests.support.stack.gateway import NO_RESPONSE, gateway_before_keystone
-from tests.support.stack.services import account
+from tests.support.stack.services import account, catalog
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CHILDREN, until
 
@@ -100,3 +100,25 @@ async def test_import_that_korc_has_read_during_a_404_recovers_by_itself(real_st
             await kube.patch(real_stack.stack, *place, {"status": {"conditions": None}}, "status")  # wakes K-ORC
             await service.reads("account", "ServiceAccountsFailed")
         await service.is_ready(60)
+
+
+@pytest.mark.parametrize("collection", ["users", "projects", "services", "endpoints"])
+async def test_404s_that_begin_with_the_delete_request_leave_nothing(real_stack, register, collection):
+    service = register(catalog=catalog("public"), account=lambda name: account(name, "member"))
+    deletions = []
+
+    def from_the_deletion_on(request):
+        if request.method == "DELETE" and re.fullmatch(rf"/v3/{collection}/\w+", request.path):
+            deletions.append(request)
+        return bool(deletions)
+
+    async with gateway_before_keystone(real_stack) as gateway:
+        await (await service.place()).is_ready()
+        with gateway.answering(404, to=from_the_deletion_on) as fault:
+            await service.delete()
+            await fault.answered(count=4)
+            assert await service.live()
+        await service.gone(120)
+        assert deletions[0].path in [request.path for request in gateway.relayed if request.method == "DELETE"]
+        assert [await read() for read in (service.service_rows, service.user_rows, service.project_rows)] == [[]] * 3
+        await service.left_nothing()

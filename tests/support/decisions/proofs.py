@@ -8,12 +8,13 @@ from datetime import timedelta
 
 from activities.api.decision import ObjectKey, Observed
 from activities.api.removal import RemovalDecision
-from activities.keystone.lookup import PROOF_BEFORE
+from activities.keystone.confirmation import HELPER
+from activities.keystone.lookup import PROBE, PROOF_BEFORE
 from tests.support.things import NOW, condition, korc
 
 
 def once_proved(decide: Callable[[Observed], RemovalDecision], seen: Observed) -> RemovalDecision:
-    """The decision once the proof that it asks for has resolved. One that asks for none is returned as it is."""
+    """The decision once its record or proof has resolved. One that asks for none is returned as it is."""
     first = decide(seen)
     resolved = (
         condition("Available", "True", "Success", since=NOW),
@@ -28,6 +29,6 @@ def once_proved(decide: Callable[[Observed], RemovalDecision], seen: Observed) -
             annotations=each.body["metadata"]["annotations"],
         )
         for each in first.writes
-        if each.name.endswith(PROOF_BEFORE)
+        if each.name.endswith((PROOF_BEFORE, HELPER + PROBE))
     }
     return decide(replace(seen, children={**seen.children, **proofs})) if proofs else first

@@ -42,6 +42,25 @@ KINDS: dict[type[Story], int] = {
 }
 """The number of random stories in CI. `make prove` plays twice as many more, and `make explore` ten times as many."""
 KNOWN: dict[str, tuple[type[Story], str, str]] = {
+    "a gateway that answers 404 from the middle of a deletion": (
+        Services,
+        V2_6,
+        """
+        the order 'one' is placed; a minute passes
+        the order 'one' is deleted; 10 s pass
+        nothing happens; 10 s pass
+        a gateway answers 404 in Keystone's place; a minute passes
+        """,
+    ),
+    "a credential that is newer than the restored backup": (
+        Tenants,
+        V2_6,
+        """
+        the credential gets a new generation; a minute passes
+        the credential is lost and restored with status; a minute passes
+        the credential is deleted
+        """,
+    ),
     "rotations of a password and a credential that both wait for the admin credential": (
         Tenants,
         V2_6,

@@ -30,15 +30,6 @@ class LeftOut:
         return bool(self.event and re.match(self.event, sentence)) and self.when(story)
 
 
-def _deletes_without_search(story: Any) -> bool:
-    """True while K-ORC deletes a resource for which no search follows, as one does for a role or a credential."""
-    return any(
-        live["kind"] in ("User", "Project", "Service", "Endpoint") and "resource" in live["spec"]
-        for live in story.admin.objects.values()
-        if "deletionTimestamp" in live["metadata"] and live["apiVersion"].startswith("openstack.k-orc.cloud/")
-    )
-
-
 def _deletes_a_service(story: Any) -> bool:
     """True from the search for foreign endpoints until the service is gone."""
     return any(
@@ -56,11 +47,6 @@ def _successor_lacks_finalizer(story: Any) -> bool:
     )
 
 
-LATE_404 = LeftOut(
-    "test_user_ends_although_a_gateway_answers_404_from_the_middle_of_its_deletion",
-    event="a gateway answers 404 in Keystone's place",
-    when=_deletes_without_search,
-)
 DELETED_DURING_404 = LeftOut(
     "test_user_ends_although_its_child_is_deleted_by_hand_while_a_gateway_answers_404",
     event="somebody deletes the K-ORC ",
@@ -97,7 +83,6 @@ ENABLED_DURING_REVOCATION = LeftOut(
 )
 UNNOTICED_CHANGE = LeftOut("test_order_whose_user_is_disabled_is_not_ready_even_without_a_resync")
 RESTORED_WITHOUT_COMMAND = LeftOut("test_disabled_user_stays_disabled_although_korc_starts_right_after_a_restore")
-LATER_CREDENTIAL = LeftOut("test_credential_that_is_younger_than_the_restored_backup_ends_with_its_order")
 FINALIZER_REMOVED = LeftOut("test_role_ends_with_an_order_whose_finalizer_is_removed_by_hand")
 RESTRICTED_ADMIN = LeftOut("test_revoked_credential_stays_dead_although_the_admin_could_not_delete_it")
 RESTORED_BEFORE_UNDO = LeftOut(

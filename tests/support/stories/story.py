@@ -319,8 +319,19 @@ class Story:
         """Runs the command `after-restore`, unless the story plays a restore without it."""
         self.was_restored = True
         if left_out.RESTORED_WITHOUT_COMMAND in self.left_out:
-            return await prepare(self.admin, await RestoredObjects.read(self.admin), **options)
+            return await prepare(self.admin, await RestoredObjects.read(self.admin), self.list_credentials, **options)
         return None
+
+    async def list_credentials(self, _user, ids):
+        """Keystone's lists of these users' application credentials. `after-restore` waits for the end of an outage."""
+        listed = {id_: [] for id_ in ids}
+        for id_, row in self.keystone.rows.items():
+            if row.kind == "ApplicationCredential" and row.fields["userID"] in listed:
+                fields = row.fields
+                named = {"id": id_, "name": fields["name"], "description": fields.get("description")}
+                scope = {"project_id": fields["projectID"], "expires_at": fields.get("expiresAt")}
+                listed[fields["userID"]].append(named | scope)
+        return listed
 
     async def restore_missing(self) -> bool:
         """Without status, uid and owners (Velero, pkg/restore/restore.go). Returns False if nothing is missing."""

@@ -35,7 +35,6 @@ class Tenants(KeystoneStory):
     abandoned  orders whose finalizer was removed by hand, until they are served again
     changed    a test has changed a login in Keystone by hand. No event sets it
     reapplies  a GitOps tool creates each order of the first tenant as soon as it is gone
-    forgotten  ids of the application credentials that a restore has taken from their order
     """
 
     def __init__(self, korc: str, real: World | None = None) -> None:
@@ -46,7 +45,6 @@ class Tenants(KeystoneStory):
         self.abandoned: set[OrderRef] = set()
         self.changed = False
         self.reapplies = False
-        self.forgotten: set[str] = set()
         self.keystone.lockout_after = 5
 
     def part(self, tenant: str, part: str) -> OrderRef:
@@ -150,11 +148,10 @@ class Tenants(KeystoneStory):
 
     @event("the credential is lost and restored {}", *RESTORES, weight=2)
     async def credential_is_restored(self, how: str) -> None:
-        """Into a tenant that still has its user and project. Later generations stay in Keystone."""
+        """Into a tenant that still has its user and project."""
         ref = self.part("one", "credential")
         saved = any((kind.kind, live["metadata"]["name"]) == (ref.kind, ref.name) for kind, live in self._saved)
         if saved and await self.world.find(ref) is not None:
-            self.forgotten |= set(self.keystone.list("ApplicationCredential", {}))
             await self.is_restored_as([ref], how)
 
     @event("the user is lost and restored {}", *RESTORES)
@@ -242,9 +239,7 @@ class Tenants(KeystoneStory):
                 self.abandoned.discard(ref)
         for (ref, _), auth in self.delivered.items():
             if token := self._token(auth):
-                id_ = auth.get("application_credential_id")
-                ordered = await self.world.find(ref) or self._excuses(id_ in self.forgotten, left_out.LATER_CREDENTIAL)
-                assert ordered, f"a credential of {ref.name!r} outlives its order"
+                assert await self.world.find(ref), f"a credential of {ref.name!r} outlives its order"
                 owner = ref if ref.kind == SERVICE else self.part(ref.name.partition("-")[0], "user")
                 maker = self.keystone.rows[token.user].maker
                 assert maker == f"User {prefix(owner)}user", f"{ref.name!r} logs in as the user of {maker}"
@@ -265,10 +260,6 @@ class Tenants(KeystoneStory):
 
     def _excuses(self, is_the_case: object, limit: left_out.LeftOut) -> bool:
         return bool(is_the_case) and limit in self.left_out
-
-    def logins(self) -> set[str]:
-        excused = self.forgotten if left_out.LATER_CREDENTIAL in self.left_out else set()
-        return {login for login in super().logins() if not any(id_ in login for id_ in excused)}
 
     async def holds_in_the_end(self) -> None:
         """Deletions that other orders hold end with these orders, which `nothing_is_left` checks."""

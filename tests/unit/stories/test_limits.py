@@ -23,17 +23,6 @@ from tests.support.stories.vhosts import Vhosts
 pytestmark = pytest.mark.prove
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="A gateway starts returning 404 in the middle of a deletion")
-def test_user_ends_although_a_gateway_answers_404_from_the_middle_of_its_deletion() -> None:
-    lines = """
-        the order 'one' is placed; a minute passes
-        the order 'one' is deleted; 10 s pass
-        nothing happens; 10 s pass
-        a gateway answers 404 in Keystone's place; a minute passes
-        """
-    play_limit(left_out.LATE_404, Services, lines, fails_with="is left: .*imager")
-
-
 @pytest.mark.xfail(strict=True, raises=Limit, reason="A K-ORC object is deleted manually while a gateway returns 404")
 def test_user_ends_although_its_child_is_deleted_by_hand_while_a_gateway_answers_404() -> None:
     lines = """
@@ -163,18 +152,6 @@ def test_user_that_is_enabled_during_a_revocation_has_no_access() -> None:
 def test_order_whose_user_is_disabled_is_not_ready_even_without_a_resync() -> None:
     lines = "the administrator disables the user"
     play_limit(left_out.UNNOTICED_CHANGE, Tenants, lines, fails_with="is Ready, and its credential is refused")
-
-
-@pytest.mark.xfail(
-    strict=True, raises=Limit, reason="A restored backup predates the rotation of an application credential"
-)
-def test_credential_that_is_younger_than_the_restored_backup_ends_with_its_order() -> None:
-    lines = """
-        the credential gets a new generation; a minute passes
-        the credential is lost and restored with status; a minute passes
-        the credential is deleted
-        """
-    play_limit(left_out.LATER_CREDENTIAL, Tenants, lines, fails_with="outlives its order")
 
 
 @pytest.mark.xfail(strict=True, raises=Limit, reason="An order's finalizer is removed manually")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import timedelta
 from types import SimpleNamespace
 
 from activities.api.child import Child
@@ -69,9 +70,11 @@ def test_probe_is_repeated_only_after_a_failure() -> None:
     assert not look_up(LOOKUP, seen(aged(unreported(PROBE), 60))).writes
 
 
-def test_earlier_proof_is_deleted_once_it_has_finished() -> None:
+def test_probes_are_repeated_only_after_the_failed_proof_has_succeeded() -> None:
     assert deleted(look_up(LOOKUP, seen(PROOF))) == ["proof"]
-    assert deleted(look_up(LOOKUP, seen(aged(unreported(PROOF, REJECTED), 60)))) == ["proof"]
+    failed = seen(unreported(PROOF, REJECTED))
+    (retry,) = look_up(LOOKUP, replace(failed, now=failed.now + timedelta(minutes=1))).writes
+    assert retry.operation is WriteOperation.UNLATCH
     assert not look_up(LOOKUP, seen(unreported(PROOF))).writes
     assert not look_up(LOOKUP, seen(deleting(PROOF))).writes
 

@@ -60,6 +60,7 @@ from tests.support.decisions.objects import (
     without_login,
     writes,
 )
+from tests.support.fakes.korc_status import NOT_THERE
 from tests.support.things import ABSENT, AMBIGUOUS, NOW, stopped
 
 KINDS = (
@@ -373,7 +374,11 @@ def test_surviving_role_is_adopted_and_an_ambiguous_search_is_repeated() -> None
 
 def test_proof_belongs_to_the_first_child_whose_deletion_reaches_keystone() -> None:
     others = deleting(ASSIGNMENT), managed(KORC_ROLE_ASSIGNMENT, "assignment-adopter-probe")
-    assert [child.metadata.name for child in created(remove(*others, USER))] == [CHILDREN.name("user-before-probe")]
+    (record,) = created(remove(*others, USER))
+    outdated = unreported(record, stopped(NOT_THERE))
+    assert [each.metadata.name for each in created(remove(*others, USER, outdated))] == [
+        CHILDREN.name("user-before-probe")
+    ]
 
 
 def test_assignment_is_created_only_once_its_role_is_available() -> None:

@@ -86,7 +86,7 @@ def test_endpoint_moves_to_its_region_without_a_gap_although_each_step_is_killed
             story.keystone.rows[id_].fields["regionID"] = REGION
         await story.korc_is_upgraded()
         kill_after_each_write(monkeypatch)
-        for _ in range(16):
+        for _ in range(24):
             await story.is_woken(turns=0)
             await story.korc.turn()
             assert story.found() or (story.rows("Endpoint") and not set_by_hand)
@@ -147,7 +147,7 @@ def test_an_endpoint_that_an_administrator_has_changed_moves_only_once_that_is_u
         await story.is_woken()
         assert (story.rows("Endpoint"), reported in await story.message()) == (before, True)
         story.rows("Endpoint")[0].update(enabled=True, regionID=REGION)
-        await story.turns(16, 20)
+        await story.turns(20, 20)
         await story.has_moved()
 
     clock.run(play())
@@ -184,7 +184,7 @@ def test_a_move_never_adopts_an_administrators_endpoint_with_the_same_url(kind, 
         assert ready(await story.find("one")) is (region == "West")
         assert len(story.rows("Endpoint")) == 2
         story.keystone.remove(theirs)
-        await story.turns(16, 20)
+        await story.turns(20, 20)
         await story.has_moved()
 
     clock.run(play())

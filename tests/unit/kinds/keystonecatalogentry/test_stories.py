@@ -148,7 +148,7 @@ async def test_order_waits_until_a_removed_endpoint_is_gone(story):
     await story.edit(story.one, endpoints=[])
     await story.turns(2)
     reason, message = await reported(story, story.one)
-    assert (reason, "endpoint-public-plain to be removed" in message) == ("WaitingForCatalog", True)
+    assert (reason, "endpoint-public-plain to be deleted" in message) == ("WaitingForCatalog", True)
 
 
 @pytest.mark.row("CE15")
@@ -190,7 +190,7 @@ async def test_a_frozen_order_keeps_its_status_and_can_be_deleted(story, how):
     await story.turns(1)
     assert fields.items() <= (await story.find("one"))["status"].items()
     await story.delete("one")
-    await story.turns(8 if how == "frozen" else 2)
+    await story.turns(12 if how == "frozen" else 2)
     assert await story.find("one") is None
     if how == "frozen":
         await story.nothing_is_left()
@@ -207,7 +207,7 @@ async def test_deleting_a_service_child_without_an_id_leaves_a_foreign_service_a
     await story.foreign_service_is_made("workflow")
     await story.delete("one")
     await story.keystone_answers()
-    await story.turns(12, 30)
+    await story.turns(16, 20)
     await story.nothing_is_left()
     assert story.keystone.names("Service") == ["one"]
 

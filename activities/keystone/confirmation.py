@@ -1,0 +1,206 @@
+"""Confirms that the resource of a deleted child is gone from Keystone, and deletes it again if it is not.
+
+K-ORC takes any 404, and for some kinds any failure, for a finished deletion. It then releases the child, and the
+resource stays. So every deletion has three stages:
+
+1. A *record* notes how to find the resource. It is an import, so it also shows that Keystone responds.
+2. Once the child is gone, the resource is looked up (`lookup`).
+3. If it is found, an *adopter* takes it over and is deleted, and the lookup is repeated.
+
+A `Deletion` finds a user, project, service or endpoint by its ID. K-ORC cannot do that for role assignments and
+application credentials, so `revocation` builds their record, lookup and adopter.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from typing import Any
+
+from activities.api.child import Child
+from activities.api.children import ChildState, Phase
+from activities.api.controlplane import ControlPlane
+from activities.api.decision import Body, Observed, Write, WriteOperation, patch, reference, reference_to, write
+from activities.api.kinds import KORC_ENDPOINT, KORC_PROJECT, KORC_SERVICE
+from activities.api.ownership import OwnershipMarks
+from activities.keystone import adoption, ids, korc, lookup
+from activities.keystone.child import (
+    NO_LOGIN,
+    decide_spec,
+    detach,
+    detach_without_login,
+    has_no_login,
+    switch_credentials_ref,
+)
+from activities.keystone.lookup import Lookup, LookupPending, ResourceFound, pending_lookup
+
+ADOPTER = "-adopter-probe"
+"""The suffix of an adopter."""
+
+# -- the stages --------------------------------------------------------------------------------------------------------
+
+
+def await_record(
+    record: Body, message: str, proof: ChildState, marks: OwnershipMarks, observed: Observed
+) -> ChildState:
+    """Returns READY once the record exists, and either it or `proof` shows that Keystone responds."""
+    state = decide_spec(record, marks, observed)
+    if not state.ready or state.child is None:
+        return ChildState(phase=state.phase, message=f"{message}: {state.message}", writes=state.writes)
+    if proof.ready or lookup.is_fresh(state.child, observed.now):
+        return state
+    if not (state.child.status.id or state.child.status.conditions):
+        # K-ORC has not reconciled the record yet, so a separate proof may be unnecessary.
+        return pending_lookup(message, state.child).state()
+    return proof
+
+
+def confirm_gone(search: Lookup, adopter: Body, observed: Observed) -> ChildState:
+    """Returns READY once the resource is gone. The last probe of `search` imports it."""
+    message = search.message
+    probe = search.probes[-1]
+    is_by_id = "id" in probe["spec"]["import"]
+    live_adopter = observed.get(adopter)
+    if live_adopter is not None and (writes := _prepare_adopter(live_adopter, probe)):
+        return pending_lookup(message, live_adopter, *writes).state()
+
+    match lookup.look_up(search, observed):
+        case ResourceFound(live) if not (is_by_id or korc.is_available(live)):
+            # The probe has no usable result, because several resources match or K-ORC has reported only the ID so far.
+            repeat = (write(WriteOperation.DELETE, probe),) if lookup.is_given_up(live, observed.now) else ()
+            return pending_lookup(message, live, *repeat).state()
+        case ResourceFound() if live_adopter is None:
+            log = "K-ORC has reported a deletion that Keystone has not made, so it is repeated"
+            return LookupPending(message, (write(WriteOperation.CREATE, adopter, log=log),)).state()
+        case ResourceFound():
+            # Delete the probe, so that the lookup is repeated after the adopter is gone.
+            return LookupPending(message, (write(WriteOperation.DELETE, probe),)).state()
+        case _ if live_adopter is not None:
+            # Delete the adopter only after K-ORC has reconciled it. Otherwise, the resource would stay in Keystone.
+            is_reconciled = korc.has_korc_finalizer(live_adopter) if is_by_id else live_adopter.status.conditions
+            deletion = (write(WriteOperation.DELETE, adopter),) if is_reconciled and not live_adopter.deleting else ()
+            return pending_lookup(message, live_adopter, *deletion).state()
+        case LookupPending() as unfinished:
+            return unfinished.state()
+        case _:
+            return ChildState(phase=Phase.READY)
+
+
+def _prepare_adopter(adopter: Child, probe: Body) -> tuple[Write, ...]:
+    """Gives an adopter the ID of its resource, if that is known, and only then the credential with which K-ORC acts."""
+    if adopter.deleting:
+        return ()
+    if has_no_login(adopter) and not adopter.status.id:
+        meta = {"resourceVersion": adopter.metadata.resource_version, "annotations": {}}
+        status = {"id": probe["spec"]["import"]["id"]}
+        return (patch(reference_to(adopter), {"metadata": meta, "status": status}, operation=WriteOperation.UNLATCH),)
+    return switch_credentials_ref(adopter, probe["spec"]["cloudCredentialsRef"])
+
+
+# -- deletions by ID ---------------------------------------------------------------------------------------------------
+
+DELETES = "c5c3.io/deletes"
+"""Annotation of a record that imports a resource by its ID: the `spec.resource` of the deleted child, as JSON."""
+HELPER = "-deleted"
+"""Follows the child's name in the names of its record, probe, proof and adopter."""
+MESSAGE = "it cannot be deleted until Keystone responds"
+
+
+@dataclass(frozen=True)
+class Deletion:
+    """The deletion of a user, project, service or endpoint that has begun, and is not confirmed yet."""
+
+    record: Child
+    marks: OwnershipMarks
+
+    @property
+    def name(self) -> str:
+        """The name of the deleted child."""
+        return self.record.metadata.name.removesuffix(HELPER + lookup.PROBE)
+
+    @property
+    def id(self) -> str:
+        return str(self.record.spec["import"]["id"])
+
+    @property
+    def resource(self) -> dict[str, Any]:
+        """What the child declared."""
+        return dict(json.loads(self.record.metadata.annotations[DELETES]))
+
+    @property
+    def helpers(self) -> set[str]:
+        """The names of the children that stay until the deletion is confirmed."""
+        return {self.name + HELPER + suffix for suffix in (lookup.PROBE, lookup.BY_FILTER, lookup.PROOF_AFTER, ADOPTER)}
+
+    def child(self, observed: Observed) -> Child | None:
+        """Returns the child while it exists. A successor with the same name has another ID."""
+        live = observed.get(reference(self.record.kind, self.record.metadata.namespace, self.name))
+        return live if live is not None and self.id in (live.status.id, ids.recorded_id(live)) else None
+
+    def confirm(self, plane: ControlPlane, observed: Observed) -> ChildState:
+        """Returns READY once Keystone has confirmed that the resource is gone. Call it after the child is gone."""
+        login = plane.managed_cred_ref
+        proof_name = self.name + HELPER + lookup.PROOF_AFTER
+        search = Lookup(
+            probes=[lookup.with_import_spec(self._helper(lookup.BY_FILTER), login, {"id": self.id})],
+            proof=lookup.proof_for(proof_name, self.record.kind, self.marks, plane, login),
+            marks=self.marks,
+            message=MESSAGE,
+        )
+        spec = {"cloudCredentialsRef": NO_LOGIN, "managementPolicy": "managed", "resource": self._adopted_resource}
+        return confirm_gone(search, {**self._helper(ADOPTER), "spec": spec}, observed)
+
+    def cancel(self, observed: Observed) -> Write:
+        """Returns the next write after which the resource stays in Keystone, if it is still there."""
+        adopter = observed.get(self._helper(ADOPTER))
+        if adopter is None or adoption.keeps_resource_on_delete(adopter):
+            return write(WriteOperation.DELETE, reference_to(self.record))
+        return detach(adopter) if adopter.deleting else detach_without_login(adopter)
+
+    def _helper(self, suffix: str) -> dict[str, Any]:
+        name = self.name + HELPER + suffix
+        return lookup.temporary_child(self.record.kind, name, self.record.metadata.namespace, self.marks)
+
+    @property
+    def _adopted_resource(self) -> dict[str, Any]:
+        """K-ORC 3 searches by these fields if it loses the ID after a 404, so they match no foreign resource."""
+        declared = self.resource
+        marker = self.record.metadata.uid
+        kept: dict[str, Any]
+        if self.record.kind == KORC_PROJECT:
+            # A project may still be retained, so it stays as it is.
+            kept = {field: declared[field] for field in ("name", "description", "enabled") if field in declared}
+            has_tag = any(map(adoption.is_order_tag, declared.get("tags", ())))
+            return {**kept, "tags": declared["tags"] if has_tag else [adoption.order_tag(marker)]}
+        if self.record.kind == KORC_ENDPOINT:
+            kept = {field: declared[field] for field in ("serviceRef", "interface")}
+            return {**kept, "url": f"https://{adoption.INTERIM}{marker}.invalid", "enabled": False}
+        kept = {"type": declared["type"]} if self.record.kind == KORC_SERVICE else {}
+        return {**kept, "name": adoption.INTERIM + marker, "enabled": False}
+
+
+def decide_deletion(
+    child: Child, proof: ChildState, marks: OwnershipMarks, plane: ControlPlane, observed: Observed
+) -> ChildState:
+    """Returns READY once the child's ID is recorded, and Keystone responds. The resource must be the order's own."""
+    id_ = child.status.id or ids.recorded_id(child)
+    if not lookup.is_importable(id_):
+        return proof
+    meta = child.metadata
+    record = lookup.temporary_child(child.kind, meta.name + HELPER + lookup.PROBE, meta.namespace, marks)
+    record["metadata"]["annotations"] = {DELETES: json.dumps(korc.declared_resource(child), sort_keys=True)}
+    live = observed.get(record)
+    if live is not None and marks.owns(live.metadata) and live.spec.get("import") != {"id": id_}:
+        return ChildState(phase=Phase.WAITING, message="the deletion of its predecessor is not confirmed yet")
+    record = lookup.with_import_spec(record, plane.managed_cred_ref, {"id": id_})
+    return await_record(record, MESSAGE, proof, marks, observed)
+
+
+def is_record(child: Child) -> bool:
+    return DELETES in child.metadata.annotations and not child.deleting
+
+
+def deletions(marks: OwnershipMarks, observed: Observed) -> list[Deletion]:
+    """Returns the order's deletions that have begun, and are not confirmed."""
+    records = sorted(filter(is_record, observed.children.values()), key=lambda record: record.metadata.name)
+    return [Deletion(record, marks) for record in records if marks.may_sweep(record.kind, record.metadata)]
