@@ -22,8 +22,7 @@ _NOTICE_WITHOUT_SCHEDULE = timedelta(hours=24)
 
 _REMAINING_ACCESS = (
     "Tokens of the old credential may work until the caches of Keystone and the services expire, by default within"
-    " 15 minutes. If the Kubernetes cluster was ever restored from a backup, application credentials created between"
-    " the backup and the restore are not revoked; `c5c3-orders audit` lists them."
+    " 15 minutes."
 )
 
 

@@ -40,6 +40,11 @@ _FILES = (
     ),
     Option(["-R", "--recursive"], is_flag=True, help="Read the directories in -f recursively."),
 )
+_OS_CLOUD = Option(
+    ["--os-cloud"],
+    metavar="NAME",
+    help="A clouds.yaml entry with admin credentials. Default: the ControlPlane's admin credential.",
+)
 _OPERATOR_NAMESPACE = Option(
     ["--operator-namespace"], metavar="NAME", help="The operator's namespace. Default: c5c3-system."
 )
@@ -297,11 +302,7 @@ _FOR_PLATFORM_TEAMS = (
         " OpenBao using BAO_ADDR and BAO_TOKEN. Exits with code 1 if there is a finding or an error.",
         [
             Option(["--plane"], metavar="[NAMESPACE/]NAME", help="Only this ControlPlane."),
-            Option(
-                ["--os-cloud"],
-                metavar="NAME",
-                help="A clouds.yaml entry with admin credentials. Default: the ControlPlane's admin credential.",
-            ),
+            _OS_CLOUD,
             Option(
                 ["--resync", "with_resync"],
                 is_flag=True,
@@ -330,6 +331,7 @@ _FOR_PLATFORM_TEAMS = (
         [
             Option(["--dry-run"], is_flag=True, help="Show the changes without applying them."),
             Option(["--keep-passwords"], is_flag=True, help="Keep the restored passwords, which may be outdated."),
+            _OS_CLOUD,
             _OPERATOR_NAMESPACE,
             output(),
         ],

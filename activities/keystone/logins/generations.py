@@ -1,8 +1,8 @@
 """The generations of an application credential. `activities.delivery.overlap` has the rules of their rotation.
 
 A credential that has come out of a backup may have been revoked since, so it is replaced at once. If K-ORC has made it
-again from its old secret, it gets no grace period. Generations that followed the backup may still be in Keystone, where
-clients may use them. Their numbers are skipped, and the order names them.
+again from its old secret, it gets no grace period. Clients may still use generations that followed the backup, so
+`after-restore` adds children for them, which get a grace period. Without that, the order skips and names them.
 
 Keystone keeps a credential's list of roles when its user loses one, and rejects the credential once that role is
 deleted. So a credential is replaced when the order of one of its roles is gone, which proves that the role is revoked.
@@ -51,6 +51,11 @@ LEFTOVERS = "c5c3.io/leftovers"
 
 Its value lists the names of those that are known, and may be empty.
 """
+
+CHECKED = "checked"
+"""Value of `RESTORED` if `after-restore` has looked in Keystone for generations that followed the backup."""
+NEWER = "newer"
+"""Value of `RESTORED` on the child of such a generation, which has no Secret."""
 
 _UID = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")
 
@@ -185,7 +190,22 @@ class Generations(OverlappingRotation):
         outgoing = self.status.delivered_expires_at or self.status.expires_at
         if self.live and self._live_may_be_rejected:
             outgoing = min(outgoing or at, at)
-        return super().with_live_generation(generation, at)._with(delivered_expires_at=outgoing)
+        switched = super().with_live_generation(generation, at)._with(delivered_expires_at=outgoing)
+        newest = max(self._newer_than_backup, default=0)
+        # Clients last received the newest generation that followed the backup, so that is the previous one.
+        return switched._with_previous_generation(newest, at) if self.live < newest < generation else switched
+
+    @property
+    def _newer_than_backup(self) -> list[int]:
+        """The generations that `after-restore` has found in Keystone, and that may still be used."""
+        return [
+            generation
+            for generation, child in self.credentials.items()
+            if is_newer_than_backup(child)
+            and child.status.id
+            and generation > self.revoked
+            and not self.end_reason(generation)
+        ]
 
     def status_to_report(self) -> CredentialStatus:
         return super().status_to_report().model_copy(update={"delivered_expires_at": self._expiry_of_older_delivery})
@@ -363,6 +383,11 @@ class Generations(OverlappingRotation):
                 for generation in self.credentials
                 if generation > self.live and self._is_name_taken(generation)
             )
+            kept.update(self._newer_than_backup)
+        if self.in_grace and self.previous in self._newer_than_backup:
+            # Clients may have any credential that has survived the restore, so all share this grace period.
+            restored = (each for each in self.with_origin(GenerationOrigin.RESTORED) if each > self.revoked)
+            kept.update(each for each in restored if self.id_of(each) and not self.end_reason(each))
         return kept
 
     def is_unusable(self, generation: int) -> bool:
@@ -397,9 +422,14 @@ class Generations(OverlappingRotation):
         # revoked it.
         if self.live not in self.credentials and self.live > self.revoked:
             numbers.append(self.live)
-        if not numbers and not any(map(self._is_from_backup, self.credentials)):
+        marks = {self.credentials[each].metadata.annotations.get(RESTORED) for each in self._from_backup}
+        if not numbers and marks <= {CHECKED, NEWER}:
             return None
         return ", ".join(self.terms.children.name(f"{CREDENTIAL}{generation}") for generation in sorted(numbers))
+
+    @property
+    def _from_backup(self) -> list[int]:
+        return [generation for generation in self.credentials if self._is_from_backup(generation)]
 
     def leftovers_of(self, generation: int) -> str | None:
         """Returns the annotation `LEFTOVERS` of this generation's Secret, or None if it has none."""
@@ -415,7 +445,8 @@ class Generations(OverlappingRotation):
         if id_ := self.id_of(generation):
             # A known ID means that K-ORC found the original credential. Any other ID means that it created a new one.
             was_delivered = id_ in (self.status.id, self.status.previous_id) or self.is_delivered(generation)
-            return GenerationOrigin.RESTORED if was_delivered else GenerationOrigin.RECREATED
+            is_original = was_delivered or is_newer_than_backup(self.credentials[generation])
+            return GenerationOrigin.RESTORED if is_original else GenerationOrigin.RECREATED
 
         child = self.credentials[generation]
         korc_has_looked = korc.is_idle(child) or bool(korc.http_status(korc.latest_message(child)))
@@ -480,6 +511,10 @@ class Generations(OverlappingRotation):
             # `legacy.record_roles` does.
             return self.terms.roles
         return frozenset(child.metadata.annotations[ROLES].split(","))
+
+
+def is_newer_than_backup(credential: Child) -> bool:
+    return credential.metadata.annotations.get(RESTORED) == NEWER
 
 
 def scope_digest(scope: tuple[str, ...]) -> str:

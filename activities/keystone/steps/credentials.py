@@ -19,7 +19,12 @@ from activities.engine.context import StepContext
 from activities.engine.projection import Projection
 from activities.keystone.logins import clouds, credentials, restriction_imports
 from activities.keystone.logins.condition import ConditionReasons
-from activities.keystone.logins.generations import CredentialTerms, Generations, has_failed_permanently
+from activities.keystone.logins.generations import (
+    CredentialTerms,
+    Generations,
+    has_failed_permanently,
+    is_newer_than_backup,
+)
 from activities.keystone.logins.login import Login, decide_login, withdraw_user_password
 from activities.keystone.lookup import proof_kind
 from activities.keystone.revocation import LOGIN
@@ -157,6 +162,8 @@ async def request_credential(ctx: StepContext, generation: int) -> None:
         await projection.list(ctx.plane.namespace, (KORC_APPLICATION_CREDENTIAL,))
     existing = ctx.children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, projection.observed)
     failed_generations = [number for number, credential in existing.items() if has_failed_permanently(credential)]
+    # Until the order has replaced a restored credential, those that followed the backup have higher numbers.
+    generation = max([generation, *(number for number, child in existing.items() if is_newer_than_backup(child))])
     requested = max([generation, *failed_generations]) + 1
     revoked = generation if ctx.inputs.order.revokes else 0
     await request_generation(ctx, SECRET, LOGIN, requested, revoked)

@@ -75,10 +75,8 @@ async def restore_and_delete(
     assert await credential.logs_in(saved_credential) is None
     assert [await user.logs_in(values) for values in former] == [None] * 4
     assert (await user.stored())["data"]["password"] == (await user.delivered())["password"]
-    generations = [2, 3] if older else [2]
+    generations = [3 if older else 2]
     await until(tenant.credentials, lambda found: sorted(int(each["name"][-1]) for each in found) == generations)
-    if older:
-        await credential.wait_for_message("CredentialReady", f"{credential.prefix}credential-v2")
     assert await database.sql(await database.delivered(), f"SELECT * FROM {table}") == [(42,)]
     await until(vhost.users, [3 if older else 2].__eq__)
     assert (await vhost.receive(), await opens(saved_url), list(await entry.urls())) == ("kept", False, ["public"])

@@ -237,13 +237,13 @@ def secrets_in_keystone(story, user):
 @pytest.mark.parametrize("status", [False, True], ids=["without status", "with status"])
 @pytest.mark.parametrize("kind", KINDS)
 @story_test
-async def test_restore_from_before_a_rotation_issues_a_new_credential_and_names_the_orphaned_one(story, kind, status):
+async def test_restore_without_the_command_issues_a_new_credential_and_names_the_orphaned_one(story, kind, status):
     ref, user = await holder(story, kind, gracePeriod="0s")
     revoked = (await story.auth(ref))["application_credential_secret"]
     await story.backup_is_made()
     await rotate(story, ref)
     await story.turns(20)
-    story.forgotten = set(story.keystone.list("ApplicationCredential", {}))
+    (orphaned,) = story.keystone.list("ApplicationCredential", {"name": f"{prefix(ref)}credential-v2"})
     await story.lose_and_restore([ref], status=status)
     await story.turns(40)
     assert ready(await story.world.live(ref))
@@ -252,6 +252,7 @@ async def test_restore_from_before_a_rotation_issues_a_new_credential_and_names_
     assert revoked not in secrets_in_keystone(story, user)
     assert f"such as {prefix(ref)}credential-v2" in await messages(story, ref)
 
+    story.keystone.remove(orphaned)
     await story.delete_order(ref)
     await story.turns(30)
     assert await story.world.find(ref) is None

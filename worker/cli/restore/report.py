@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
@@ -22,6 +23,7 @@ from worker.cli.output.show import Advice
 from worker.cli.restore.inventory import order_of
 
 _OBJECTS_PER_LINE = 500
+_MOST_ERRORS = 10
 
 
 class RepairCounts(Model):
@@ -32,6 +34,7 @@ class RepairCounts(Model):
     passwords: int = 0
     logins: int = 0
     credentials: int = 0
+    newer_credentials: int = 0
 
 
 class ReportEntry(Model):
@@ -50,6 +53,7 @@ class RestoreReport(Model):
     unfinished  children with which K-ORC goes on
     without_id  children whose id a person has to record
     failed      children on which the API server has refused a write
+    unlisted    the Users whose application credentials could not be listed
     namespaces  the restored namespaces whose records have got their new UID
     """
 
@@ -60,6 +64,7 @@ class RestoreReport(Model):
     unfinished: list[ReportEntry]
     without_id: list[ReportEntry]
     failed: list[ReportEntry]
+    unlisted: list[ReportEntry]
     namespaces: tuple[str, ...] = ()
 
 
@@ -109,6 +114,9 @@ def print_text(report: RestoreReport) -> None:
     console.print(f"{changes.finalizers:>7}  objects' finalizers, so that K-ORC can remove them")
     console.print(f"{changes.passwords:>7}  users, which get a new password once the operator starts")
     console.print(f"{changes.credentials:>7}  application credentials and vhost users, which are replaced too")
+    console.print(
+        f"{changes.newer_credentials:>7}  application credentials from after the backup, which orders take over"
+    )
     console.print(f"{changes.logins:>7}  Secrets, so that K-ORC does not try outdated passwords")
     console.print(f"{len(report.namespaces):>7}  namespaces' records, so that their orders keep their resources")
     _print_entries(
@@ -132,6 +140,9 @@ def print_text(report: RestoreReport) -> None:
     _print_entries(
         console, "These objects could not be updated. Check that K-ORC and the restore have stopped:", report.failed
     )
+    for error, users in Counter(each.message for each in report.unlisted).most_common(_MOST_ERRORS):
+        console.print()
+        show.paragraph(console, f"The application credentials of {users} of the users could not be listed: {error}")
     console.print()
     show.paragraph(console, _next_step(report))
 
@@ -150,6 +161,12 @@ def _print_entries(console: Console, title: str, entries: Sequence[ReportEntry])
 def _next_step(report: RestoreReport) -> str:
     if report.without_id or report.failed:
         return "Resolve the problems above, then run this command again before you start K-ORC."
+    if report.unlisted:
+        return (
+            "Run this command again when Keystone responds, if necessary with --os-cloud. Everything else is prepared,"
+            " so you can also continue without it. In that case, delete the application credentials that `c5c3-orders"
+            " audit` lists as granted without an order."
+        )
     if report.dry_run:
         return "This was a dry run, so nothing was written."
     return (

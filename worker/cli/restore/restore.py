@@ -10,7 +10,7 @@ from functools import partial
 from activities.api import origin
 from activities.api.child import Child
 from activities.api.decision import parse_child
-from activities.api.kinds import CONTROL_PLANE, LEASE
+from activities.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, LEASE
 from activities.api.naming import CHECKPOINT_LEASE, WATCHER_LEASE
 from activities.api.origin import NamespaceIdentity
 from activities.clients.errors import ClusterError
@@ -22,11 +22,14 @@ from worker.checks import observe_lease_renewal
 from worker.cli.cluster import reads
 from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.cluster.reads import Record, in_batches, plane_namespaces, read_records
+from worker.cli.keystone import config
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
-from worker.cli.restore import report
+from worker.cli.restore import credentials, report
 from worker.cli.restore.inventory import (
     RestoredObjects,
+    canceled_deletion_patch,
+    conditions,
     field_manager_patch,
     is_unfinished,
     kept_password_patch,
@@ -148,7 +151,7 @@ async def _restored_order(cluster: Cluster, record: Record) -> str:
 # -- the command -------------------------------------------------------------------------------------------------------
 # `c5c3-orders after-restore`: prepares restored children, so that K-ORC's start changes nothing in Keystone.
 #
-# It uses only the management cluster, and changes no spec. Each write follows from what a child still lacks, so a
+# It writes only to the management cluster. Each write follows from what a child still lacks, so a
 # second run finishes an interrupted one.
 
 Repairs = list[tuple[str, Callable[[Child], Object | None]]]
@@ -160,7 +163,8 @@ _KEPT_PASSWORDS = (
 )
 
 
-async def run(clients: CliClients, *, dry_run: bool, keep_passwords: bool, output: str) -> int:
+async def run(clients: CliClients, *, dry_run: bool, keep_passwords: bool, os_cloud: str | None, output: str) -> int:
+    cloud = config.load(os_cloud) if os_cloud else None
     cluster = (await clients.clusters()).management
     await _check_stopped(cluster, clients.settings.operator_namespace, dry_run=dry_run)
     inventory = await RestoredObjects.read(cluster)
@@ -171,10 +175,11 @@ async def run(clients: CliClients, *, dry_run: bool, keep_passwords: bool, outpu
     if keep_passwords:
         print_stderr(_KEPT_PASSWORDS)
 
-    result = await prepare(cluster, inventory, dry_run=dry_run, keep_passwords=keep_passwords)
+    list_credentials = credentials.from_keystone(cluster, cloud)
+    result = await prepare(cluster, inventory, list_credentials, dry_run=dry_run, keep_passwords=keep_passwords)
     if not dry_run:
         await delete_checkpoints(cluster, clients.settings.operator_namespace)
-    failure = "some objects could not be prepared" if result.without_id or result.failed else ""
+    failure = "some objects could not be prepared" if result.without_id or result.failed or result.unlisted else ""
     if output in show.DATA:
         show.print_data(result, output, failure)
     else:
@@ -193,12 +198,20 @@ async def _check_stopped(cluster: Cluster, namespace: str, *, dry_run: bool) -> 
 
 
 async def prepare(
-    cluster: Cluster, inventory: RestoredObjects, *, dry_run: bool = False, keep_passwords: bool = False
+    cluster: Cluster,
+    inventory: RestoredObjects,
+    list_credentials: credentials.ListCredentials,
+    *,
+    dry_run: bool = False,
+    keep_passwords: bool = False,
 ) -> report.RestoreReport:
     """Repairs every child. A refused write is reported, and does not stop the others."""
+    found = await credentials.search(inventory, list_credentials)
+    unlisted = {inventory.id_of(user) for user, _ in found.unlisted}
     repairs: Repairs = [
         ("logins", withdrawing_login),
-        ("credentials", restored_marker_patch),
+        ("credentials", partial(restored_marker_patch, inventory=inventory, unlisted=unlisted)),
+        ("statuses", canceled_deletion_patch),
         ("statuses", disabling.patch_to_force_reread),
         ("statuses", partial(restored_status_patch, inventory=inventory)),
         ("finalizers", lost_finalizers_patch),
@@ -208,8 +221,10 @@ async def prepare(
         repairs.append(("credentials", kept_password_patch))
     else:
         repairs.append(("passwords", new_password_patch))
-    children = inventory.children
-    counts: Counter[str] = Counter()
+    children = list(inventory.children)
+    counts = Counter(newer_credentials=len(found.newer))
+    if not dry_run:
+        children += await in_batches(_add_child(cluster, credential) for credential in found.newer)
     failed = []
 
     async def repair(child: Child) -> None:
@@ -233,8 +248,17 @@ async def prepare(
         unfinished=[report.entry(child) for child in children if is_unfinished(child, inventory)],
         without_id=[report.without_id(child) for child in children if lacks_id(child, inventory)],
         failed=failed,
+        unlisted=[report.entry(user, error) for user, error in found.unlisted],
         namespaces=tuple(await renew_records(cluster, dry_run=dry_run)),
     )
+
+
+async def _add_child(cluster: Cluster, credential: credentials.NewerCredential) -> Child:
+    kind = KORC_APPLICATION_CREDENTIAL
+    child = parse_child(kind, await cluster.apply(kind, credential.manifest, force=True))
+    status = {"status": {**credential.status, "conditions": conditions(child)}}
+    patched = await cluster.patch(kind, child.metadata.namespace, child.metadata.name, status, sub="status")
+    return parse_child(kind, patched)
 
 
 async def _repair(cluster: Cluster, child: Child, repairs: Repairs, *, dry_run: bool) -> set[str]:
