@@ -17,7 +17,7 @@ with workflow.unsafe.imports_passed_through():
     from activities.api.payloads import InspectionInput, InspectionResult
     from activities.api.replies import Rotated
     from activities.api.verdict import DELETING, Outcome, Verdict, not_ready
-    from activities.engine.steps import Compensations, Step, Steps
+    from activities.engine.steps import Compensations, Step, Steps, due_platform_steps, with_platform_steps
 
 
 # -- provisioning and teardown -----------------------------------------------------------------------------------------
@@ -51,6 +51,7 @@ class ProvisioningWorkflow(OrderWorkflow):
             admission = await self._admit()
             outcome = await self.outcome(admission)
             outcome = await self._inspect(admission, outcome)
+            outcome = await self._with_platform_steps(admission, outcome)
         except StepFailed:
             # Treat the failure as the result of any pending resync, so that its caller stops waiting.
             self.requests.inspecting = False
@@ -103,6 +104,14 @@ class ProvisioningWorkflow(OrderWorkflow):
         self.requests.set_inspection(inspected.state)
         self.result = replace(self.result, step_verdicts=outcome.verdicts)
         return outcome.model_copy(update={"verdicts": inspected.verdicts})
+
+    async def _with_platform_steps(self, admission: payloads.AdmissionResult, outcome: Outcome) -> Outcome:
+        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admission.plane)
+        merged = await with_platform_steps(self.kind, inputs, admission, outcome, self.execute)
+        if merged != outcome:
+            # A poll runs no platform step, so it compares its result with the verdicts from before.
+            self.result = replace(self.result, step_verdicts=self.result.step_verdicts or outcome.verdicts)
+        return merged
 
     async def execute(self, step: Step, inputs: payloads.StepInput) -> Outcome:
         """Runs one step as an activity. A failure becomes a verdict, so that the other steps continue."""
@@ -196,6 +205,7 @@ class TeardownWorkflow(OrderWorkflow):
         if admission.trouble:
             raise StepFailed(admission.trouble)
         if self.order.paused:
+            await self._run_platform_steps(admission)
             self._record_obstacles((self.order.paused,))
             await self.report(Outcome(verdicts=()), note=f"Deletion waits: {self.order.paused}")
         else:
@@ -227,12 +237,19 @@ class TeardownWorkflow(OrderWorkflow):
             await self.step(payloads.RELEASE, inputs, f"release {self.ref.key}")
             raise RunFinished
         if removal.blockers:
+            await self._run_platform_steps(admission)
             await self.report(Outcome(verdicts=removal.blockers))
             return
         remaining = removal.remaining or _UNCONFIRMED
         self._record_obstacles(remaining)
         outcome = Outcome(verdicts=(), retried=removal.retried)
         await self.report(outcome, note=f"Deletion waits for {'; '.join(remaining)}")
+
+    async def _run_platform_steps(self, admission: payloads.AdmissionResult) -> None:
+        """Applies the platform team's rules meanwhile, because a tenant can make a deletion wait forever."""
+        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admission.plane)
+        for step in due_platform_steps(self.kind, inputs):
+            await self.step(payloads.Activity(step.name, Outcome), inputs, step.summary.format(order=self.ref.key))
 
     async def _compensate(self, inputs: payloads.StepInput) -> payloads.RemovalOutcome:
         try:

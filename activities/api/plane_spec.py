@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from pydantic import ConfigDict, Field, ValidationError, model_validator
 from pydantic_core import ErrorDetails
@@ -241,12 +241,27 @@ class Quotas(Model):
         return {service: limits for service, limits in self if limits}
 
 
+SERVICE_NAMES = {"compute": "Nova", "volume": "Cinder", "network": "Neutron"}
+
+
+class QuotaUsage(NamedTuple):
+    """One quota as a service reports it. `used` includes what is reserved."""
+
+    limit: int
+    used: int
+
+
 class QuotaEndpoints(Model):
     """The URLs of the services in `Quotas`. They receive the admin's token, so they never come from the catalog."""
 
     compute: str = ""
     volume: str = ""
     network: str = ""
+
+    @property
+    def by_service(self) -> dict[str, str]:
+        """The URLs that are set."""
+        return {service: url for service, url in self if url}
 
 
 class AssignmentFields(Model):

@@ -13,7 +13,7 @@ from activities.api.children import ChildManifests
 from activities.api.controlplane import ControlPlane
 from activities.api.decision import Decision, ObjectKey, fingerprint
 from activities.api.declaration import DeclaredKinds, Inspection, OrderKind, own_claim
-from activities.api.kinds import EVENT, Kind
+from activities.api.kinds import CONTROL_PLANE, EVENT, Kind
 from activities.api.ownership import OwnershipMarks
 from activities.api.payloads import STEP_DEADLINE, StepInput
 from activities.api.removal import ChildDeclaration, ChildLocation
@@ -316,3 +316,12 @@ async def record_event(ctx: StepContext, about: Object, reason: str, message: st
         # Only log the error, because an exceeded quota on Events, for example, must not stop the step.
         _log.warning("failed to record event %s: %s", reason, error, extra=ctx.log)
     return True
+
+
+async def record_plane_event(ctx: StepContext, reason: str, message: str) -> bool:
+    """Like `record_event`, for an Event about the order's ControlPlane."""
+    namespace, _, name = ctx.inputs.order.plane_key.partition("/")
+    about = {"apiVersion": CONTROL_PLANE.api_version, "kind": CONTROL_PLANE.kind, "namespace": namespace, "name": name}
+    if ctx.inputs.plane is not None:
+        about["uid"] = ctx.plane.metadata.uid
+    return await record_event(ctx, about, reason, message)

@@ -170,6 +170,8 @@ class StepRunner:
     def _step_activity(self, step: Step) -> Callable[[StepInput], Awaitable[Outcome]]:
         async def run(inputs: StepInput) -> Outcome:
             with as_application_errors(), instrument(step.condition):
+                if step.is_platform_rule:
+                    return (await step(await self._writing(_for_platform_step(inputs)))).outcome
                 ctx = await self._writing(inputs)
                 probe_filter = ProbeFilter(ctx.kind.inspection, ctx.marks)
                 decision = await step(replace(ctx, probe_filter=probe_filter))
@@ -233,7 +235,7 @@ class StepRunner:
             ctx.kind.resource,
             inputs.ref,
             inputs.order.uid,
-            deleting=deleting,
+            deleting=deleting or inputs.order.deleted is not None,
             gone=inputs.gone,
             generation=inputs.order.generation,
             started_at=started_at,
@@ -247,6 +249,12 @@ class StepRunner:
             prefix=ctx.prefix if must_claim else None,
         )
         return replace(ctx, guard=guard)
+
+
+def _for_platform_step(inputs: StepInput) -> StepInput:
+    """Returns the input with which the write guard ignores the order's pause and edits, and claims no child prefix."""
+    ignored = {"paused": "", "restoring": True, "generation": 0, "prefix": PrefixState.OWN}
+    return inputs.model_copy(update={"order": inputs.order.model_copy(update=ignored)})
 
 
 def _latest_extension(ctx: StepContext, started_at: float) -> float:

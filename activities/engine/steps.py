@@ -26,9 +26,17 @@ from activities.api.declaration import (
     Rotation,
 )
 from activities.api.lockout import Lockout
-from activities.api.payloads import FINISHED, InspectionInput, InspectionResult, RemovalOutcome, StepInput
+from activities.api.payloads import (
+    FINISHED,
+    AdmissionResult,
+    InspectionInput,
+    InspectionResult,
+    RemovalOutcome,
+    StepInput,
+)
 from activities.api.removal import ControllerPolicy, LockoutProgress, RemovalDecision
 from activities.api.verdict import Outcome, Verdict
+from activities.engine.cluster_names import may_have_children
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
 
@@ -40,12 +48,13 @@ CompensationFunction = Callable[[StepContext], Awaitable[RemovalDecision]]
 
 @dataclass(frozen=True, eq=False)
 class Step:
-    """One activity of a reconciliation. `step` describes the fields."""
+    """One activity of a reconciliation. `step` and `platform_step` describe the fields."""
 
     function: StepFunction
     condition: ConditionType
     summary: str
     errors: tuple[str, ...] | None
+    is_platform_rule: Callable[[StepInput], bool] | None = None
 
     @property
     def name(self) -> str:
@@ -88,6 +97,36 @@ def step(
         return declared
 
     return declare
+
+
+def platform_step(
+    kind: OrderKind, condition: ConditionType, summary: str, *, applies: Callable[[StepInput], bool]
+) -> Callable[[StepFunction], Step]:
+    """Declares a step that applies the platform team's rules to an order that is paused, not ready or rejected.
+
+    A tenant can cause each of those, so the step uses only the ControlPlane and the children, and ignores the order's
+    pause and edits. It also runs while a deletion is paused or blocked.
+
+    applies  True if the ControlPlane has such rules for the order
+    """
+
+    def declare(function: StepFunction) -> Step:
+        _STEPS[kind.name].append(declared := Step(function, condition, summary, None, applies))
+        return declared
+
+    return declare
+
+
+def due_platform_steps(kind: OrderKind, inputs: StepInput) -> list[Step]:
+    """Returns the kind's platform steps that apply. None does if the ControlPlane is paused or rejects the order."""
+    plane = inputs.plane
+    if plane is None or plane.paused or inputs.order.owns_nothing:
+        return []
+    if kind.check_assignment(inputs.ref, inputs.order.plane_key, plane) or not may_have_children(
+        inputs.ref, inputs.order
+    ):
+        return []
+    return [step for step in _STEPS[kind.name] if step.is_platform_rule and step.is_platform_rule(inputs)]
 
 
 def compensation(kind: OrderKind, summary: str) -> Callable[[CompensationFunction], Compensation]:
@@ -220,6 +259,23 @@ def _with_earlier_wait(earlier: Outcome, verdict: Verdict) -> Verdict:
             "message": f"{verdict.message} {before.message}" if verdict.status else verdict.message,
         }
     )
+
+
+async def with_platform_steps(
+    kind: OrderKind, inputs: StepInput, admission: AdmissionResult, outcome: Outcome, execute: Execute
+) -> Outcome:
+    """Runs the platform steps if the order's own steps, which have this outcome, may not have done their work."""
+    collisions = {condition.collision for condition in kind.conditions}
+    if admission.found or any(verdict.reason in collisions for verdict in admission.refused):
+        # Either nothing is left to write, or the children are not this order's.
+        return outcome
+    for step in due_platform_steps(kind, inputs):
+        type_ = step.condition.type
+        if inputs.order.paused or not all(verdict.status or verdict.type == type_ for verdict in outcome.verdicts):
+            result = await execute(step, inputs)
+            if any(verdict.type == type_ for verdict in outcome.verdicts):
+                outcome = Outcome.merged([outcome, result])
+    return outcome
 
 
 class _Blocked(Exception):

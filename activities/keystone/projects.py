@@ -64,7 +64,7 @@ def deletes_keystone_project(project: Child) -> bool:
 
 
 def importers(project: Child, observed: Observed) -> list[Child]:
-    """Returns the children by which other orders use the project of this managed child."""
+    """Returns the children by which other orders use the project of this managed child, or of a deletion's record."""
     if project.kind != KORC_PROJECT:
         return []
     return [other for other in observed.of_kind(KORC_PROJECT) if _is_in_use(other) and _imports_project(other, project)]
@@ -82,8 +82,8 @@ def _is_in_use(child: Child) -> bool:
 
 
 def _imports_project(child: Child, project: Child) -> bool:
-    if project.status.id:
-        return project.status.id in (imported_id(child), child.status.id)
+    if id_ := project.status.id or imported_id(project):
+        return id_ in (imported_id(child), child.status.id)
     # A restored Project has no ID yet. Compare the order's tag instead, because K-ORC would use it to find and delete
     # the project.
     return not adoption.order_tags(project).isdisjoint(child.status.resource.get("tags") or ())

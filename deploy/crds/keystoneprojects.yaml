@@ -99,9 +99,10 @@ spec:
                 deletionPolicy:
                   description: >-
                     What happens to the project when the order is deleted. Retain keeps it in Keystone, and Delete
-                    deletes it. If unset, the project is deleted, unless the policy was previously Retain. To undo
-                    Retain, set Delete explicitly. The project is always kept if existing is true, or if the namespace
-                    assignment has retainProjects.
+                    deletes it. If unset, the project is deleted, unless the policy was previously Retain, or a service
+                    in the ControlPlane's quotaEndpoints reports that it is in use. To undo Retain, set Delete
+                    explicitly. The project is always kept if existing is true, or if the namespace assignment has
+                    retainProjects.
                   type: string
                   enum: [Retain, Delete]
                 existing:

@@ -15,14 +15,14 @@ class Requests(NamedTuple):
 
 
 EXPECTED = {
-    "KeystoneProject": Requests(20, 6, 19),
-    "KeystoneUser": Requests(35, 14, 27),
-    "KeystoneRoleAssignment": Requests(28, 13, 29),
-    "KeystoneApplicationCredential": Requests(46, 24, 47),
-    "KeystoneService": Requests(75, 24, 47),
-    "KeystoneCatalogEntry": Requests(45, 8, 21),
-    "MariaDBDatabase": Requests(48, 14, 61),
-    "RabbitMQVhost": Requests(45, 20, 43),
+    "KeystoneProject": Requests(21, 6, 23),
+    "KeystoneUser": Requests(36, 14, 31),
+    "KeystoneRoleAssignment": Requests(29, 13, 29),
+    "KeystoneApplicationCredential": Requests(47, 24, 47),
+    "KeystoneService": Requests(76, 24, 69),
+    "KeystoneCatalogEntry": Requests(46, 8, 27),
+    "MariaDBDatabase": Requests(49, 14, 61),
+    "RabbitMQVhost": Requests(46, 20, 43),
 }
-TEAM_UNTIL_READY = 154
-TEAM_UNTIL_DELETED = 147
+TEAM_UNTIL_READY = 160
+TEAM_UNTIL_DELETED = 155

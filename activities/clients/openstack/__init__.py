@@ -1,1 +1,1 @@
-"""The worker's only access to OpenStack: it logs in to Keystone, and sets project quotas."""
+"""The worker's only access to OpenStack: it logs in to Keystone, and reads and sets project quotas."""

@@ -19,6 +19,7 @@ from opentelemetry import trace
 from yarl import URL
 
 from activities.api.documents import LimitedLoader
+from activities.api.plane_spec import QuotaUsage
 from activities.clients import proxies
 from activities.clients.errors import CredentialRejected, OpenStackError
 from activities.clients.keyfile import anonymous_file
@@ -37,16 +38,34 @@ class _QuotaAPI(NamedTuple):
     envelope: str
     headers: Mapping[str, str]
     options: Mapping[str, bool]
+    usage_suffix: str
+    usage_field: str
 
 
 _FORCE = {"force": True}
 """Sets a limit even if it is below the usage. Cinder has no such option, and rejects the key."""
 _APIS = {
     # Before 2.57, Nova accepts obsolete keys such as floating_ips, which limit nothing.
-    "compute": _QuotaAPI("os-quota-sets", "quota_set", {"OpenStack-API-Version": "compute 2.57"}, _FORCE),
-    "volume": _QuotaAPI("os-quota-sets", "quota_set", {}, {}),
-    "network": _QuotaAPI("v2.0/quotas", "quota", {}, _FORCE),
+    "compute": _QuotaAPI(
+        "os-quota-sets", "quota_set", {"OpenStack-API-Version": "compute 2.57"}, _FORCE, "/detail", "in_use"
+    ),
+    "volume": _QuotaAPI("os-quota-sets", "quota_set", {}, {}, "?usage=true", "in_use"),
+    "network": _QuotaAPI("v2.0/quotas", "quota", {}, _FORCE, "/details", "used"),
 }
+
+
+class ProjectQuotas(NamedTuple):
+    """Addresses the quotas of one project in one service."""
+
+    token: str
+    ca_pem: str
+    service: str
+    base_url: str
+    project_id: str
+    seconds: float
+
+    def __repr__(self) -> str:
+        return f"the quotas of project {self.project_id} at {self.base_url}"
 
 
 def log_in(clouds_yaml: str, cloud_name: str, ca_pem: str) -> tuple[str, datetime]:
@@ -67,17 +86,34 @@ def log_in(clouds_yaml: str, cloud_name: str, ca_pem: str) -> tuple[str, datetim
             raise OpenStackError(f"Keystone at {auth_url} returned no token") from None
 
 
-def put_quotas(
-    token: str, ca_pem: str, service: str, base_url: str, project_id: str, limits: Mapping[str, int], seconds: float
-) -> Mapping[str, Any]:
+def put_quotas(quotas: ProjectQuotas, limits: Mapping[str, int]) -> Mapping[str, Any]:
     """Sets these limits, and returns all limits that the service then reports. Raises `OpenStackError`."""
+    api = _APIS[quotas.service]
+    return _request(quotas, "PUT", "", {api.envelope: {**limits, **api.options}})
+
+
+def get_quotas(quotas: ProjectQuotas) -> dict[str, QuotaUsage]:
+    """Returns each limit with its usage. Raises `OpenStackError`."""
+    api = _APIS[quotas.service]
+    reported = _request(quotas, "GET", api.usage_suffix, None)
+    try:
+        return {
+            key: QuotaUsage(int(row["limit"]), int(row[api.usage_field]) + max(int(row.get("reserved", 0)), 0))
+            for key, row in reported.items()
+            if isinstance(row, dict)
+        }
+    except (ArithmeticError, LookupError, TypeError, ValueError):
+        raise OpenStackError(f"{quotas.base_url} returned quotas without their usage") from None
+
+
+def _request(quotas: ProjectQuotas, method: str, suffix: str, request: Mapping[str, Any] | None) -> Mapping[str, Any]:
+    token, ca_pem, service, base_url, project_id, seconds = quotas
     api = _APIS[service]
     root = base_url.rstrip("/").removesuffix("/v2.0") if service == "network" else base_url.rstrip("/")
-    url = f"{root}/{api.path}/{quote(project_id, safe='')}"
+    url = f"{root}/{api.path}/{quote(project_id, safe='')}{suffix}"
     headers = {**api.headers, "Accept": "application/json", "X-Auth-Token": token}
-    with request_span(_tracer, "PUT", api.path, url, {}) as span, _session(base_url, ca_pem, seconds) as session:
-        request = {api.envelope: {**limits, **api.options}}
-        response = session.put(url, json=request, headers=headers, raise_exc=False, log=False)
+    with request_span(_tracer, method, api.path, url, {}) as span, _session(base_url, ca_pem, seconds) as session:
+        response = session.request(url, method, json=request, headers=headers, raise_exc=False, log=False)
         status = response.status_code
         span.set_attribute("http.response.status_code", status)
         body = _json_object(response)

@@ -20,6 +20,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, Protocol
 
+from activities.api.plane_spec import QuotaUsage
 from activities.clients import slots
 from activities.clients.errors import CredentialRejected, OpenStackError
 
@@ -67,9 +68,13 @@ class OpenStackLogin(Protocol):
 
     async def log_in(self, admin: AdminCredential, deadline: float) -> AdminSession: ...
 
+    async def read_quotas(
+        self, session: AdminSession, service: str, url: str, project_id: str, deadline: float
+    ) -> Mapping[str, QuotaUsage]: ...
+
 
 class OpenStack:
-    """Sets quotas as a ControlPlane's admin. `deadline` is always a value of `time.monotonic()`."""
+    """Reads and sets quotas as a ControlPlane's admin. `deadline` is always a value of `time.monotonic()`."""
 
     def __init__(self) -> None:
         self._pool = ThreadPoolExecutor(_THREADS, thread_name_prefix="openstack")
@@ -119,21 +124,39 @@ class OpenStack:
         self, session: AdminSession, service: str, url: str, project_id: str, limits: Mapping[str, int], deadline: float
     ) -> Mapping[str, Any]:
         """Sets a project's limits in one service, and returns all limits that it reports. Raises `OpenStackError`."""
+        return await self._send(session, service, url, project_id, deadline, limits)
+
+    async def read_quotas(
+        self, session: AdminSession, service: str, url: str, project_id: str, deadline: float
+    ) -> Mapping[str, QuotaUsage]:
+        """Returns a project's limits in one service, each with its usage. Raises `OpenStackError`."""
+        return await self._send(session, service, url, project_id, deadline, None)
+
+    async def _send(
+        self,
+        session: AdminSession,
+        service: str,
+        url: str,
+        project_id: str,
+        deadline: float,
+        limits: Mapping[str, int] | None,
+    ) -> Mapping[str, Any]:
         turn = self._timed_out.get(url) or asyncio.Lock()
         if turn.locked():
             raise _no_response(url)
 
-        def put() -> Mapping[str, Any]:
+        def send() -> Mapping[str, Any]:
             from activities.clients.openstack import connection
 
             # The socket's timeout is the later one, so that every timeout has the same message.
             seconds = deadline - time.monotonic() + 1
             token = session.attempt.token
-            return connection.put_quotas(token, session.admin.ca_pem, service, url, project_id, limits, seconds)
+            quotas = connection.ProjectQuotas(token, session.admin.ca_pem, service, url, project_id, seconds)
+            return connection.get_quotas(quotas) if limits is None else connection.put_quotas(quotas, limits)
 
         async with turn, self._request(session.admin, url, deadline):
             try:
-                reported = await slots.in_thread(self._pool, put)
+                reported = await slots.in_thread(self._pool, send)
             except asyncio.CancelledError:
                 self._timed_out.setdefault(url, turn)
                 raise

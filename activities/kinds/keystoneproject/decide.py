@@ -10,7 +10,6 @@ from activities.api.children import ChildManifests, ChildState, Phase
 from activities.api.controlplane import ControlPlane
 from activities.api.decision import (
     Decision,
-    ObjectKey,
     Observed,
     Write,
     WriteOperation,
@@ -19,27 +18,20 @@ from activities.api.decision import (
     reference_to,
     write,
 )
-from activities.api.kinds import KORC_PROJECT
 from activities.api.naming import keystone_name_key
 from activities.api.order import OrderRef
-from activities.api.ownership import OwnershipMarks
-from activities.api.payloads import StepInput
 from activities.api.plane_spec import AllowedProject
-from activities.api.removal import RemovalDecision, decide_removal
 from activities.api.verdict import FROZEN_SECONDS, REFRESH_SECONDS, Verdict, not_ready
-from activities.keystone import adoption, findings, korc, probing, projects, provisioning, updates
+from activities.keystone import findings, korc, probing, projects, provisioning, updates
 from activities.keystone.child import (
     blocked_decision,
     decide_child,
     force_korc_retry,
-    has_no_login,
     reasons_by_phase,
     retry_terminal_error,
     set_deletion_policy,
 )
-from activities.keystone.declared import PROJECTS, PROOFS
 from activities.keystone.projects import RETENTION_RECORD
-from activities.keystone.removal import keep_project_in_keystone
 from activities.kinds.keystoneproject import manifests, reasons
 from activities.kinds.keystoneproject.spec import KeystoneProjectSpec, KeystoneProjectStatus
 
@@ -364,7 +356,7 @@ def _decide(
     state = provisioning.decide_managed_resource(order, resource, observed)
     if live is None:
         return blocked_project_decision(plane, state)
-    effect = _describe_deletion_effect(spec, live)
+    effect = _describe_deletion_effect(spec, live, plane)
     if retained:
         effect += f" {projects.RETAINED_BY_ASSIGNMENT}"
     if not state.ready:
@@ -375,7 +367,7 @@ def _decide(
     return Decision(verdict=verdict, writes=state.writes, fields=status.model_dump(by_alias=True))
 
 
-def _describe_deletion_effect(spec: KeystoneProjectSpec, live: Child) -> str:
+def _describe_deletion_effect(spec: KeystoneProjectSpec, live: Child, plane: ControlPlane) -> str:
     """Returns the sentence that says whether the project outlives the order."""
     if projects.is_retained(live) and spec.deletion_policy != "Delete":
         return "The project is kept when this order is deleted."
@@ -384,7 +376,10 @@ def _describe_deletion_effect(spec: KeystoneProjectSpec, live: Child) -> str:
             "Deleting this order leaves the project in Keystone. However, its K-ORC Project is not marked as retained"
             " yet, so deleting that object directly could still delete the project."
         )
-    return "Deleting this order deletes the project, unless another order is using the project at that time."
+    effect = "Deleting this order deletes the project, unless another order is using the project at that time."
+    if not spec.deletion_policy and plane.spec.quota_endpoints.by_service:
+        effect += " A project that still has servers, volumes or networks is kept."
+    return effect
 
 
 def _managed_project(order: OrderRef, spec: KeystoneProjectSpec, children: ChildManifests) -> probing.ManagedResource:
@@ -437,74 +432,3 @@ def _reserved_verdict(plane: ControlPlane, name: str, *, would_be_deleted: bool)
         )
     message = f"ControlPlane {plane.key} reserves the project name {name!r} for itself; {remedy}"
     return not_ready(reasons.PROJECT_READY, reasons.COLLISION, message, REFRESH_SECONDS)
-
-
-# -- removal -----------------------------------------------------------------------------------------------------------
-# Decides on the removal of a deleted KeystoneProject's children.
-#
-# The spec's policy may not have reached the child: the order was frozen, the project was renamed, or the edit came just
-# before the deletion. So the removal reads the spec too, and deletes no child until the Project agrees with it.
-#
-# The policy applies only to the project that the spec names. If the child has another one, that project is retained.
-# `retainProjects` in the namespace assignment overrides the policy.
-
-CHILDREN = (PROJECTS, *PROOFS)
-
-
-def decide_deletion(inputs: StepInput, marks: OwnershipMarks, observed: Observed) -> RemovalDecision:
-    """Returns the next writes of the removal, and what it still waits for."""
-    for child in observed.of_kind(KORC_PROJECT):
-        if not marks.owns(child.metadata) or projects.is_import(child):
-            continue
-        if writes := _apply_deletion_policy(inputs, child, observed):
-            return RemovalDecision(
-                writes=writes, remaining=(f"{mention(reference_to(child))} to be updated with the deletion policy",)
-            )
-    decision = decide_removal(CHILDREN, marks, inputs.plane, observed, since=inputs.order.deleted)
-    project = deleted_project(decision, observed)
-    if project is None:
-        return decision
-    # Log the ID, because nothing else leads to the resources that were left in the project.
-    log = f"deleting project {adoption.name_of(project)!r} ({project.status.id}) in Keystone"
-    logged = [replace(write, log=log) if _writes_to(write, project) else write for write in decision.writes]
-    return replace(decision, writes=tuple(logged))
-
-
-def deleted_project(decision: RemovalDecision, observed: Observed) -> Child | None:
-    """Returns the child that the decision deletes together with its project in Keystone, if any."""
-    for child in observed.of_kind(KORC_PROJECT):
-        # Without the ControlPlane, one decision can detach a child and then delete it.
-        operations = [write.operation for write in decision.writes if _writes_to(write, child)]
-        if operations == [WriteOperation.DELETE] and child.status.id and projects.deletes_keystone_project(child):
-            return child
-    return None
-
-
-def _writes_to(write: Write, child: Child) -> bool:
-    return write.key == ObjectKey.of(reference_to(child))
-
-
-def _apply_deletion_policy(inputs: StepInput, child: Child, observed: Observed) -> tuple[Write, ...]:
-    """Returns the writes that make the child's deletion do what the spec asks for."""
-    spec = KeystoneProjectSpec.model_validate(inputs.order.spec)
-    if cause := _why_project_is_kept(inputs, spec, child):
-        return () if projects.is_retained(child) else keep_project_in_keystone(child, inputs.plane, cause)
-    if not projects.is_retained(child) or spec.deletion_policy != "Delete" or inputs.plane is None:
-        return ()
-    if child.deleting or has_no_login(child):
-        # The teardown has already detached the project to keep it in Keystone, so do not reverse that.
-        return ()
-    if not adoption.is_safe_to_delete(child, observed.ids) or projects.importers(child, observed):
-        return ()
-    return (set_deletion_policy(child, retain=False),)
-
-
-def _why_project_is_kept(inputs: StepInput, spec: KeystoneProjectSpec, child: Child) -> str:
-    """Returns why the child's project must not be deleted, or an empty string."""
-    if adoption.name_of(child) != spec.effective_name(inputs.ref.name):
-        return "the order names another project"
-    if is_retained_by_assignment(inputs.ref, inputs.plane, child):
-        return "its namespace assignment has retainProjects"
-    if may_be_misspelled(inputs.ref, inputs.plane):
-        return "its namespace assignment has a key that resembles retainProjects"
-    return "the order retains it" if spec.keeps_project else ""

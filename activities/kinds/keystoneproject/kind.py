@@ -7,7 +7,7 @@ from activities.api.gates import AwaitedDependency
 from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 from activities.keystone.declared import DISABLE_PROJECT, FOR_RESOURCES, keystone_inspection
 from activities.keystone.projects import requested_quotas
-from activities.kinds.keystoneproject import decide, manifests, quotas, reasons
+from activities.kinds.keystoneproject import manifests, quotas, reasons, removal
 from activities.kinds.keystoneproject.spec import KeystoneProjectSpec, KeystoneProjectStatus
 
 PROJECT_READY = ConditionType(
@@ -26,7 +26,7 @@ KIND = OrderKind(
     reasons=reasons,
     plane=replace(FOR_RESOURCES, manages_projects=True, awaits={AwaitedDependency.NAME: (reasons.COLLISION,)}),
     conditions=(PROJECT_READY, QUOTAS_READY),
-    children=decide.CHILDREN,
+    children=removal.CHILDREN,
     identity=Identity(
         marks=manifests.marks,
         ids=lambda status: {KORC_PROJECT: KeystoneProjectStatus.read(status).project_id},

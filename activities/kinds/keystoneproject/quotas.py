@@ -25,12 +25,11 @@ from activities.api.decision import Decision, Observed, Write, patch, reference_
 from activities.api.meta import Model
 from activities.api.order import OrderRef
 from activities.api.payloads import StepInput
-from activities.api.plane_spec import QuotaValues, describe_quotas
+from activities.api.plane_spec import SERVICE_NAMES, QuotaValues, describe_quotas
 from activities.api.poll_intervals import FIRST_PAUSE
 from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
-from activities.keystone import adoption, projects
+from activities.keystone import adoption, ids, projects
 from activities.kinds.keystoneproject import manifests, reasons
-from activities.kinds.keystoneproject.spec import KeystoneProjectStatus
 
 RECORD = "c5c3.io/quotas"
 """Annotation of a K-ORC Project: a `_Record` as JSON."""
@@ -38,7 +37,6 @@ FIELD = "quotas"
 """The status field that mirrors the record. It is never read, because a target cluster's owner can write it."""
 WAITING = not_ready(reasons.QUOTAS_READY, reasons.WAITING, "The quotas are set once ProjectReady is True.")
 
-_NAMES = {"compute": "Nova", "volume": "Cinder", "network": "Neutron"}
 _PRECEDENCE = (reasons.ENDPOINT_MISSING, reasons.QUOTAS_REFUSED, reasons.QUOTAS_IGNORED, reasons.QUOTAS_ERROR)
 
 
@@ -94,7 +92,7 @@ Responses = Mapping[str, Mapping[str, Response]]
 """By service and key, the response to the last request that had the key."""
 
 _UNANSWERED = Response(error="the request has no response yet")
-_NOT_SENT = Response(error="the operator sends nothing while the order or its ControlPlane is paused", sent=False)
+_NOT_SENT = Response(error="the operator sends nothing while the ControlPlane is paused", sent=False)
 
 
 class _Problem(NamedTuple):
@@ -112,12 +110,13 @@ def desired_quotas(ref: OrderRef, children: ChildManifests, project: Child) -> Q
 
 
 def provisioned_project(inputs: StepInput, children: ChildManifests, observed: Observed) -> Child | None:
-    """Returns the order's K-ORC Project, if it has quotas and is still the one that the previous step has reported."""
+    """Returns the order's K-ORC Project, if it has quotas, and its ID is known to be that of the order's project."""
     live = manifests.live_project(children, observed)
-    if live is None or live.deleting or not desired_quotas(inputs.ref, children, live):
+    if live is None or live.deleting or not live.status.id or not desired_quotas(inputs.ref, children, live):
         return None
-    reported_id = KeystoneProjectStatus.read(inputs.order.status).project_id
-    return live if reported_id and live.status.id == reported_id else None
+    # The order's spec and status prove nothing, because its tenant may have written both.
+    own_id = ids.recorded_id(live) or (live.status.id if projects.is_import(live) or adoption.order_tags(live) else "")
+    return live if own_id == live.status.id else None
 
 
 def decide_without_quotas(ref: OrderRef, children: ChildManifests, verdict: Verdict, observed: Observed) -> Decision:
@@ -154,8 +153,8 @@ class QuotaPlan:
         self._record = _read_record(project)
         self.project_id = project.status.id
         self.unconfirmed = _differing_quotas(self._wanted, self._record.quotas)
-        endpoints = children.plane.spec.quota_endpoints
-        self.urls: dict[str, str] = {service: url for service, url in endpoints if url and service in self.unconfirmed}
+        endpoints = children.plane.spec.quota_endpoints.by_service
+        self.urls = {service: url for service, url in endpoints.items() if service in self.unconfirmed}
 
     def requests(self, service: str) -> list[dict[str, int]]:
         """Returns the limits of each request to this service, in order."""
@@ -242,7 +241,7 @@ class QuotaPlan:
         return _Problem(problems[0].reason, " ".join(problem.message for problem in problems))
 
     def _problem(self, service: str, limits: dict[str, int], error: str, *, refused: bool) -> _Problem:
-        name = _NAMES[service]
+        name = SERVICE_NAMES[service]
         listed = describe_quotas({service: limits})
         if service not in self.urls:
             return _Problem(

@@ -5,31 +5,34 @@ from __future__ import annotations
 import logging
 import time
 from collections import deque
+from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 
 from activities.api.concurrency import run_concurrently
-from activities.api.decision import Decision
+from activities.api.decision import Decision, Observed
 from activities.api.kinds import KORC_DOMAIN, KORC_PROJECT, SECRET
 from activities.api.naming import CLAIMS
+from activities.api.payloads import StepInput
+from activities.api.plane_spec import QuotaUsage
 from activities.api.secret import decode_value
 from activities.clients.errors import OpenStackError
 from activities.clients.openstack.sessions import AdminCredential, AdminSession
 from activities.engine import claims
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
-from activities.engine.steps import step
+from activities.engine.steps import platform_step, step
 from activities.keystone import projects
 from activities.keystone.logins.clouds import CACERT, DOCUMENT
 from activities.keystone.steps.logins import read_keystone_ca
 from activities.kinds.keystoneproject import kind, manifests, quotas
-from activities.kinds.keystoneproject.decide import decide
+from activities.kinds.keystoneproject.decide import decide, is_retained_by_assignment, record_writes
 from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 
 _log = logging.getLogger(__name__)
 
 OPENSTACK_SECONDS = 8.0
-"""How long `set_quotas` waits for Keystone and the services in total. The write guard allows more."""
+"""How long a step waits for Keystone and the services in total. The write guard allows more."""
 
 
 @step(kind.KIND, kind.PROJECT_READY, "provision project for {order}")
@@ -77,6 +80,27 @@ async def set_quotas(ctx: StepContext) -> Decision:
         return await projection.drive(partial(plan.decide, responses))
 
 
+def _has_platform_rules(inputs: StepInput) -> bool:
+    entry = inputs.admitted_plane.assignment(inputs.ref.namespace, inputs.ref.cluster)
+    return entry is not None and (entry.retain_projects or bool(entry.quota_services))
+
+
+@platform_step(kind.KIND, kind.QUOTAS_READY, "apply the assignment to {order}", applies=_has_platform_rules)
+async def apply_project_rules(ctx: StepContext) -> Decision:
+    """Records `retainProjects` and sets the quotas, for an order whose own steps do not get that far."""
+
+    def record_retention(observed: Observed) -> Decision:
+        project = manifests.live_project(ctx.children, observed)
+        retained = is_retained_by_assignment(ctx.inputs.ref, ctx.plane, project)
+        return Decision(verdict=quotas.WAITING, writes=record_writes(project, retained=retained))
+
+    async with await ctx.projection() as projection:
+        await projection.get(ctx.children.child(KORC_PROJECT, manifests.PROJECT))
+        decision = await projection.drive(record_retention)
+    # Do not log in with an admin credential that is not ready, because Keystone could lock the admin out.
+    return decision if kind.KIND.check_gates(ctx.plane) else await set_quotas(ctx)
+
+
 async def _send_quotas(
     ctx: StepContext, projection: Projection, plan: quotas.QuotaPlan, deadline: float
 ) -> quotas.Responses:
@@ -120,6 +144,24 @@ async def _send_to(
             # The service is failing, or the time is up, so the remaining keys wait for the next attempt.
             return responses | {key: replace(response, sent=False) for skipped in pending for key in skipped}
     return responses
+
+
+async def read_quotas(
+    ctx: StepContext, project_id: str, urls: Mapping[str, str], deadline: float
+) -> dict[str, Mapping[str, QuotaUsage] | str]:
+    """Returns the project's quotas in each of these services, or the error with which reading them has failed."""
+    try:
+        session = await ctx.openstack.log_in(await _read_admin_credential(ctx), deadline)
+    except OpenStackError as error:
+        return dict.fromkeys(urls, str(error))
+
+    async def read(service: str) -> Mapping[str, QuotaUsage] | str:
+        try:
+            return await ctx.openstack.read_quotas(session, service, urls[service], project_id, deadline)
+        except OpenStackError as error:
+            return str(error)
+
+    return dict(zip(urls, await run_concurrently(*map(read, urls)), strict=True))
 
 
 async def _read_admin_credential(ctx: StepContext) -> AdminCredential:

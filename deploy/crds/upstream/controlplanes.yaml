@@ -615,9 +615,9 @@ spec:
                         fieldPath: .projectQuotas
                 quotaEndpoints:
                   description: >-
-                    The URLs at which the operator sets quotas. They receive the admin's token, so the operator never
-                    takes them from the catalog. `plane assign --quota` adds a missing URL. CobaltCore's CRD does not
-                    have this field.
+                    The URLs at which the operator sets quotas, and checks whether a project is in use before it deletes
+                    it. They receive the admin's token, so the operator never takes them from the catalog.
+                    `plane assign --quota` adds a missing URL. CobaltCore's CRD does not have this field.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:

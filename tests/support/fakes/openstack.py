@@ -11,12 +11,14 @@ import re
 import secrets
 import ssl
 import threading
+from base64 import b64encode
 from collections import defaultdict
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 
 import yaml
 
+from activities.api.kinds import SECRET
 from deploy.local.authority import authority, issue
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL, ADMIN_PASSWORD
 
@@ -30,6 +32,7 @@ _PATHS = {
     "volume": "/volume/v3/os-quota-sets/",
     "network": "/network/v2.0/quotas/",
 }
+_USAGE_PATHS = {"compute": "/detail", "volume": "?usage=true", "network": "/details"}
 _SKIPPED = {"compute": ("force",), "volume": ("id", "tenant_id"), "network": ("force", "check_limit")}
 _UNAUTHORIZED = {"error": {"code": 401, "title": "Unauthorized", "message": "The request requires authentication."}}
 
@@ -81,11 +84,15 @@ class FakeOpenStack:
             return self.answers[server]
         if (method, path) == ("POST", "/identity/v3/auth/tokens"):
             return self._authenticate(body["auth"])
-        if method != "PUT" or not re.fullmatch(f"{_PATHS.get(server)}[^/]+", path):
+        suffix = re.escape(_USAGE_PATHS.get(server, "")) if method == "GET" else ""
+        match = re.fullmatch(f"{_PATHS.get(server)}([^/?]+){suffix}", path)
+        if method not in ("GET", "PUT") or not match:
             return 404, {"itemNotFound": {"code": 404, "message": "The resource could not be found."}}, {}
         if headers["X-Auth-Token"] not in self.tokens:
             return 401, _UNAUTHORIZED, {}
-        response = self._update(server, path.rpartition("/")[2], headers, body)
+        if method == "GET":
+            return self._read(server, match[1])
+        response = self._update(server, match[1], headers, body)
         return None if server in self.lost else response
 
     def _authenticate(self, auth):
@@ -110,6 +117,16 @@ class FakeOpenStack:
         catalog = [{"type": type_, "endpoints": [endpoint]} for type_ in ("compute", "block-storage", "network")]
         expiry = (datetime.now(UTC) + self.token_lifetime).isoformat()
         return 201, {"token": {"expires_at": expiry, "catalog": catalog}}, {"X-Subject-Token": token}
+
+    def _read(self, service, project):
+        envelope, used = ("quota", "used") if service == "network" else ("quota_set", "in_use")
+        limits = {key: 10 for each, key in self.usage if each == service}
+        limits |= DEFAULTS[service] | self.limits.get((service, project), {})
+        rows = {
+            key: {"limit": limit, used: self.usage.get((service, key), 0), "reserved": 0}
+            for key, limit in limits.items()
+        }
+        return 200, {envelope: rows if service == "network" else {"id": project, **rows}}, {}
 
     def _update(self, service, project, headers, body):
         envelope, fault = ("quota", "NeutronError") if service == "network" else ("quota_set", "badRequest")
@@ -176,3 +193,8 @@ def serving(folder):
         finally:
             fake.release()
             server.shutdown()
+
+
+async def store_credential(world, clouds_yaml, ca):
+    data = {key: b64encode(text.encode()).decode() for key, text in (("clouds.yaml", clouds_yaml), ("cacert", ca))}
+    await world.admin.patch(SECRET, world.plane_ns, "cp-admin-password-cloud", {"data": data})

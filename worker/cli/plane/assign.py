@@ -15,14 +15,14 @@ from typing import Any, NamedTuple
 from pydantic import Field
 
 from activities.api.controlplane import MOST_NAMESPACES, ControlPlane, parse_plane
-from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, NAMESPACE
+from activities.api.kinds import CONTROL_PLANE, NAMESPACE
 from activities.api.meta import Model
 from activities.api.naming import keystone_name_key
 from activities.api.prefixes import is_prefix
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
 from activities.keystone.adoption import is_order_tag
-from activities.keystone.projects import RETENTION_RECORD, allowed_project_named, is_reserved, override_name
+from activities.keystone.projects import allowed_project_named, is_reserved, override_name
 from activities.kinds.controlplane.eligibility import has_only_infrastructure
 from worker.cli.arguments import Assignment, ProjectName, Quota
 from worker.cli.cluster import assignments as cluster_assignments
@@ -248,7 +248,6 @@ async def unassign(
             assigned = filter(before.has_entry, with_quotas)
             trial = [Assignment(each.namespace, each.cluster, (), quotas=(_ANY_QUOTA,)) for each in assigned]
             await _apply_edit(target._replace(dry_run=True), lambda editor: editor.assign(trial))
-    unrecorded = await _record_retention(target, entries)
     edit_result, plane = await _apply_edit(target, edit)
     # Skip entries for target clusters, because KeystoneServices exist only on the management cluster.
     namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.has_parts)]
@@ -256,28 +255,7 @@ async def unassign(
     remaining = [*_remaining_services(after, [*namespaces, *withdraw_services]), *_mistake_warnings(after, entries)]
     remaining += [f"warning: {text}" for text in AssignmentEditor.from_plane(plane).left_under_prefix(entries)]
     remaining += [f"warning: there was no {name} to remove" for name in absent]
-    remaining += unrecorded
     return edit_result, [*_consequence_notes(edit_result), *remaining, *_managing_tool_warning(edit_result, plane)]
-
-
-async def _record_retention(target: _EditTarget, entries: Sequence[Assignment]) -> list[str]:
-    """Records `retainProjects` on the projects of the entries that are about to be removed. Returns any warning.
-
-    The worker does the same, but not for a paused or revoked order.
-    """
-    plane = parse_plane(await _read(target))
-    removed = [plane.entry_named(each.namespace, each.cluster) for each in entries if not each.has_parts]
-    places = {entry.place for entry in removed if entry and entry.retain_projects}
-    if target.dry_run or not places:
-        return []
-    change = {"metadata": {"annotations": {RETENTION_RECORD: "true"}}}
-    try:
-        for entry, child in await list_created_projects(target.management, plane):
-            if entry.place in places and RETENTION_RECORD not in child.metadata.annotations:
-                await target.management.patch(KORC_PROJECT, plane.namespace, child.metadata.name, change)
-    except ClusterError as error:
-        return [f"warning: only the projects whose orders have reported retainProjects stay retained: {error}"]
-    return []
 
 
 async def _read(target: _EditTarget) -> Object:

@@ -5,39 +5,27 @@ from __future__ import annotations
 import json
 import logging
 import re
-from base64 import b64encode
 from datetime import UTC, datetime, timedelta
 
 import pytest
 from temporalio.exceptions import ApplicationError
 
 from activities.api.controlplane import PAUSED
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, SECRET
+from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, LEASE
+from activities.api.lockout import Lockout
 from activities.api.payloads import MOVED, PollInput
 from activities.api.times import rfc3339
+from activities.keystone.projects import RETENTION_RECORD
 from activities.kinds.keystoneproject.quotas import RECORD
 from deploy.local.authority import authority
-from tests.support.fakes import openstack
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL
+from tests.support.fakes.openstack import store_credential
 from tests.support.runner import Runner
 from tests.support.world import TARGET, run
 
 pytestmark = pytest.mark.usefixtures("short_lingering")
 
 ALL = {"compute": {"cores": 100}, "volume": {"gigabytes": 500}, "network": {"floatingip": 2}}
-
-
-@pytest.fixture
-async def cloud(world, tmp_path):
-    with openstack.serving(tmp_path) as fake:
-        await world.plane(quotaEndpoints=fake.urls)
-        await store_credential(world, fake.clouds_yaml(), fake.ca)
-        yield fake
-
-
-async def store_credential(world, clouds_yaml, ca):
-    data = {key: b64encode(text.encode()).decode() for key, text in (("clouds.yaml", clouds_yaml), ("cacert", ca))}
-    await world.admin.patch(SECRET, world.plane_ns, "cp-admin-password-cloud", {"data": data})
 
 
 async def edit_plane(world, **spec):
@@ -470,3 +458,43 @@ async def test_servers_are_verified_with_the_planes_ca(world, cloud, tmp_path):
     ref, _ = await with_quotas(world, cloud)
     assert "cannot be verified with the ControlPlane's CA" in (await world.conditions(ref))["QuotasReady"]["message"]
     assert cloud.paths == []
+
+
+async def stop_order(world, ref, how):
+    """Does something after which the order's own steps no longer reach its quotas."""
+    if how == "paused":
+        await world.annotate(ref, PAUSED, "true")
+    elif how == "revoked":
+        now = datetime.now(UTC)
+        lockout = Lockout(plane_namespace=world.plane_ns, namespace=ref.namespace, since=now, requested=now)
+        await world.admin.create(LEASE, lockout.lease())
+    else:
+        await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"spec": {"existing": True}})
+
+
+@pytest.mark.parametrize("how", ["paused", "revoked", "edited"])
+async def test_assignment_applies_to_the_project_of_an_order_that_is_not_reconciled(world, cloud, how):
+    ref, project = await with_quotas(world, cloud, {"compute": {"cores": 100}})
+    await stop_order(world, ref, how)
+    await assign(world, {"compute": {"cores": 4}}, retainProjects=True)
+    await world.reconcile(ref)
+    assert cloud.puts == [("compute", project, {"cores": 4})]
+    await edit_plane(world, namespaceAssignments=[])
+    child = await world.admin.get(KORC_PROJECT, world.plane_ns, world.project_of(ref))
+    assert RETENTION_RECORD in child["metadata"]["annotations"]
+    await world.annotate(ref, PAUSED, None)
+    await world.removed(ref)
+    assert project in world.keystone.rows
+
+
+@pytest.mark.parametrize("obstacle", ["is paused", "has no working admin credential"])
+async def test_nothing_is_sent_for_a_paused_order_whose_control_plane(world, cloud, obstacle):
+    ref, _ = await with_quotas(world, cloud)
+    await stop_order(world, ref, "paused")
+    if obstacle == "is paused":
+        await world.admin.patch(CONTROL_PLANE, world.plane_ns, "cp", {"metadata": {"annotations": {PAUSED: "true"}}})
+    else:
+        await world.credential(False)
+    await assign(world, {"compute": {"cores": 4}})
+    await world.reconcile(ref)
+    assert cloud.puts == []

@@ -18,7 +18,6 @@ from activities.api.order import OrderRef
 from activities.api.plane_spec import Quotas
 from activities.clients.errors import ClusterError
 from activities.keystone.catalog import CatalogManifests
-from activities.keystone.projects import RETENTION_RECORD
 from activities.kinds.keystonecatalogentry import decide
 from activities.kinds.keystoneproject import manifests
 from deploy.local.parts.crds import load
@@ -279,17 +278,6 @@ async def created_project(site, namespace, name):
         return (await site.api.get(KORC_PROJECT, "cloud", metadata["name"]))["metadata"].get("annotations") or {}
 
     return annotations
-
-
-async def test_unassign_records_the_retention_that_a_paused_order_has_not_recorded(site):
-    await site.run("assign", "books other=member --retain-projects")
-    await site.run("assign", "maps=member")
-    books, other, maps = [await created_project(site, namespace, "prod") for namespace in ("books", "other", "maps")]
-    await site.run("unassign", "books --dry-run")
-    await site.run("unassign", "other=member")
-    assert (await books(), await other()) == ({}, {})
-    await site.run("unassign", "books maps")
-    assert (await books(), await other(), await maps()) == ({RETENTION_RECORD: "true"}, {}, {})
 
 
 async def test_for_project_warns_about_a_name_that_the_namespace_has_no_project_for(site):

@@ -450,7 +450,7 @@ def test_project_that_is_safe_to_delete_is_deleted_before_its_probe(project: Chi
 
 def test_deletion_begins_with_a_probe_that_checks_whether_keystone_answers() -> None:
     found = decide_removal((PROJECTS,), MARKS, plane(), seen(managed(AVAILABLE, id_=PROJECT_ID), None))
-    assert does(found) == ((WriteOperation.CREATE, f"{PROJECT}-before-probe"),)
+    assert does(found) == ((WriteOperation.APPLY, f"{PROJECT}-deleted-probe"),)
 
 
 def test_removal_waits_for_a_terminating_child_and_ends_when_none_is_left() -> None:

@@ -14,6 +14,7 @@ from activities.keystone import projects
 from activities.keystone.adoption import KEYSTONE_ID
 from activities.keystone.child import set_deletion_policy
 from activities.kinds.keystoneproject import decide, manifests
+from activities.kinds.keystoneproject.removal import decide_deletion
 from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 from activities.kinds.keystoneroleassignment.checks import check_project_allowed
 from tests.support.decisions.objects import (
@@ -62,7 +63,7 @@ def decide_on(*children: Child, over: ControlPlane = ALLOWING, **spec: Any) -> D
 
 def test_explicit_delete_overrides_retain_only_for_the_orders_own_unused_project() -> None:
     def overrides(*children: Child, **more: Any) -> bool:
-        removing = decide.decide_deletion(inputs(deletionPolicy="Delete", **more), MARKS, seen(*children))
+        removing = decide_deletion(inputs(deletionPolicy="Delete", **more), MARKS, seen(*children))
         return set_deletion_policy(RETAINED, retain=False) in removing.writes
 
     assert overrides(RETAINED)
@@ -84,7 +85,7 @@ def test_project_is_retained_although_its_child_is_already_being_deleted() -> No
 
 
 def test_imported_project_is_detached_although_its_child_is_already_being_deleted() -> None:
-    (write,) = decide.decide_deletion(inputs(), MARKS, seen(deleting(PROJECT), IMPORTER)).writes
+    (write,) = decide_deletion(inputs(), MARKS, seen(deleting(PROJECT), IMPORTER)).writes
     assert write.body["spec"] == {"managedOptions": {"onDelete": "detach"}}
 
 
@@ -139,9 +140,7 @@ def test_order_claims_the_name_of_a_project_unless_it_is_an_existing_one() -> No
 
 def test_imported_project_is_detached_before_anything_else() -> None:
     project = declaring(PROJECT, tags=["c5c3-order-1"])
-    assert writes(decide.decide_deletion(inputs(), MARKS, seen(project, IMPORTER))) == [
-        (WriteOperation.PATCH, "project")
-    ]
+    assert writes(decide_deletion(inputs(), MARKS, seen(project, IMPORTER))) == [(WriteOperation.PATCH, "project")]
 
 
 def test_existing_project_is_reported_in_keystones_spelling_but_never_under_another_name() -> None:
