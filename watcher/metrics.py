@@ -50,6 +50,7 @@ class GaugeValues:
     expiries: dict[tuple[str, str], float] = field(default_factory=dict)
     expiring: dict[tuple[str, str], int] = field(default_factory=dict)
     orphans: dict[str, int] = field(default_factory=dict)
+    unrevoked_orphans: Mapping[str, int] = field(default_factory=dict)
     unanswered_probe: float = 0.0
     unserved_planes: int = 0
     unready_stores: int = 0
@@ -150,6 +151,10 @@ _gauge(
 _gauge(
     "c5c3_children_without_order", "Child objects whose labels or owner refer to an order that no longer exists",
     lambda snapshot: (Observation(count, {"kind": kind}) for kind, count in snapshot.orphans.items()),
+)  # fmt: skip
+_gauge(
+    "c5c3_namespaces_with_unrevoked_orphans", "Namespaces whose orphaned access is not revoked, as there are too many",
+    lambda s: (Observation(count, {"cluster": cluster_label(name)}) for name, count in s.unrevoked_orphans.items()),
 )  # fmt: skip
 _gauge(
     "c5c3_oldest_unanswered_probe_age_seconds", "Longest time that K-ORC has not answered a ControlPlane's probe",

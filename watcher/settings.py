@@ -22,6 +22,9 @@ class WatcherSettings(ConnectionSettings):
         ge=0,
         description="the interval at which each Ready order is resynced to detect drift; 0 disables periodic resyncs",
     )
+    orphan_seconds: int = Field(
+        600, ge=5, description="how long an order's child objects may be without it before their access is revoked"
+    )
     backup: bool = Field(
         True,
         description=(

@@ -112,6 +112,7 @@ class AccessCutoff:
     trace_kinds  other kinds by which it finds the order, because the work goes on after those children are gone
     runs_first   it runs before the other cutoffs of all orders
     applies      False for a lockout that does not include it
+    for_orphans  the lockout of a single order whose children have outlived it includes it too
     by_name      it finds the access by a name derived from the child prefix, so it is skipped if another order has that
     """
 
@@ -120,12 +121,13 @@ class AccessCutoff:
     trace_kinds: tuple[Kind, ...] = ()
     runs_first: bool = False
     applies: Callable[[Lockout], bool] = lambda _lockout: True
+    for_orphans: bool = True
     by_name: bool = False
 
 
 def cutoffs_for(lockout: Lockout, cutoffs: Sequence[AccessCutoff]) -> list[AccessCutoff]:
     """Returns those of a kind's cutoffs that this lockout includes."""
-    return [cutoff for cutoff in cutoffs if cutoff.applies(lockout)]
+    return [cutoff for cutoff in cutoffs if cutoff.applies(lockout) and (cutoff.for_orphans or not lockout.order)]
 
 
 @dataclass(frozen=True)

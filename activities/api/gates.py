@@ -98,6 +98,15 @@ def access_revoked_failure(order: OrderRef, lockout: Lockout) -> GateFailure:
     )
 
 
+ORDER_RETURNED = GateFailure(
+    reason=ACCESS_REVOKED,
+    message="The access of an earlier order with this name was revoked, because it disappeared without a teardown. No"
+    " data was deleted. The operator restores the access with new credentials, unless this order is paused.",
+    requeue_after=FROZEN_SECONDS,
+)
+"""The refusal for an order whose own lockout is being undone."""
+
+
 def check_spec(message: str) -> GateFailure | None:
     """Refuses an order that breaks the rules of its CRD. `message` is `ObservedOrder.invalid`."""
     return GateFailure(reason=SPEC_INVALID, message=message, requeue_after=FROZEN_SECONDS) if message else None

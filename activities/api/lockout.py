@@ -1,5 +1,7 @@
 """A lockout: `c5c3-orders revoke` has taken the access of one namespace on one cluster.
 
+The watcher requests the same for a single order whose children have outlived it (`activities.lockout.orphans`).
+
 It is recorded on a Lease beside the plane, which neither the tenant nor a GitOps tool manages. It covers all planes of
 that namespace, because children do not name their plane.
 
@@ -21,6 +23,7 @@ from typing import Any, Self, TypeVar
 from pydantic import AwareDatetime, Field, ValidationError
 
 from activities.api.meta import Model
+from activities.api.order import OrderRef
 
 LABELS = {"c5c3.io/lockout": "true"}
 """Selects the Leases."""
@@ -37,7 +40,7 @@ PROJECTS = "c5c3.io/lockout-projects"
 WHOLE_ORDER = "the order"
 """The `what` of an `AccessEntry` that is about a whole order, and not about one of its credentials."""
 
-_REQUESTED = {"plane_namespace", "namespace", "cluster", "undo", "disable_projects", "since", "requested"}
+_REQUESTED = {"plane_namespace", "namespace", "cluster", "order", "undo", "disable_projects", "since", "requested"}
 _LISTED = 200
 _LISTED_BYTES = 96 * 1024
 """The report shares the 256 KiB that an object's annotations may have with the worker's other records."""
@@ -124,6 +127,7 @@ class Lockout(Model):
     plane_namespace   the namespace of the Lease and the planes
     plane_name        one of those planes, if the reader has set it; the Lease does not store it
     cluster           the target cluster's name, empty for the management cluster
+    order             `kind/name` if the lockout concerns only this order; its endpoints and project then stay enabled
     other_names       earlier and later names of that cluster; the worker looks them up for each pass
     undo              the access is to be given back
     disable_projects  the lockout includes the projects that the orders have made; later requests keep that
@@ -139,6 +143,7 @@ class Lockout(Model):
     plane_name: str = Field("", exclude=True)
     namespace: str
     cluster: str = ""
+    order: str = Field("", pattern="^([A-Za-z]+/[-a-z0-9.]+)?$", exclude_if=lambda order: not order)
     other_names: frozenset[str] = frozenset()
     undo: bool = False
     disable_projects: bool = False
@@ -152,7 +157,25 @@ class Lockout(Model):
     projects: frozenset[str] = frozenset()
 
     @classmethod
+    def of_order(cls, plane_namespace: str, order: OrderRef, *, since: datetime, requested: datetime) -> Self:
+        """Returns the request for a single order, which has been gone `since` then."""
+        return cls(
+            plane_namespace=plane_namespace,
+            namespace=order.namespace,
+            cluster=order.cluster,
+            order=_order_key(order),
+            since=since,
+            requested=requested,
+        )
+
+    @classmethod
     def from_lease(cls, lease: Mapping[str, Any]) -> Self | None:
+        """Like `parse`, but returns only the lockout of a whole namespace."""
+        lockout = cls.parse(lease)
+        return lockout if lockout and not lockout.order else None
+
+    @classmethod
+    def parse(cls, lease: Mapping[str, Any]) -> Self | None:
         """Parses a lockout's Lease. None if its request is invalid, or implies a different Lease name or namespace."""
         meta = lease["metadata"]
         annotations = meta.get("annotations") or {}
@@ -181,7 +204,20 @@ class Lockout(Model):
     @property
     def name(self) -> str:
         """The name of the Lease that records this lockout."""
-        return lease_name(self.plane_namespace, self.namespace, self.cluster)
+        return lease_name(self.plane_namespace, self.namespace, self.cluster, self.order)
+
+    @property
+    def order_ref(self) -> OrderRef | None:
+        kind, _, name = self.order.partition("/")
+        return OrderRef(kind=kind, cluster=self.cluster, namespace=self.namespace, name=name) if self.order else None
+
+    @property
+    def subject(self) -> str:
+        return f"order {self.order_ref.workflow_id}" if self.order_ref else f"namespace {self.namespace}"
+
+    def includes(self, order: OrderRef) -> bool:
+        """True if the lockout concerns this order of its namespace."""
+        return self.order in ("", _order_key(order))
 
     @property
     def phase(self) -> LockoutPhase:
@@ -238,9 +274,19 @@ class Lockout(Model):
         return {"metadata": {**meta, "annotations": {REQUEST: request}}}
 
 
-def lease_name(plane_namespace: str, namespace: str, cluster: str) -> str:
-    digest = hashlib.sha256(f"{plane_namespace}/{cluster}/{namespace}".encode()).hexdigest()
-    return f"c5c3-lockout-{namespace}-{digest[:16]}"
+def lease_name(plane_namespace: str, namespace: str, cluster: str, order: str = "") -> str:
+    """Returns the name of a lockout's Lease. The arguments are the fields of `Lockout`."""
+    subject = f"{plane_namespace}/{cluster}/{namespace}" + (f"/{order}" if order else "")
+    return f"c5c3-lockout-{namespace}-{hashlib.sha256(subject.encode()).hexdigest()[:16]}"
+
+
+def order_lease_name(plane_namespace: str, order: OrderRef) -> str:
+    """Returns the name of the Lease for a lockout of only this order."""
+    return lease_name(plane_namespace, order.namespace, order.cluster, _order_key(order))
+
+
+def _order_key(order: OrderRef) -> str:
+    return f"{order.kind}/{order.name}"
 
 
 def spec_version(uid: str, generation: int) -> str:

@@ -51,7 +51,9 @@ def owners(kind: OrderKind, lockout: Lockout, children: Iterable[Body], claims: 
             by_labels[labelled_ref] = labelled_ref.model_copy(update={"cluster": holder.cluster}).under(
                 labelled_ref.cluster
             )
-    on_cluster = [order for order in by_labels.values() if order.cluster in lockout.cluster_names]
+    on_cluster = [
+        order for order in by_labels.values() if order.cluster in lockout.cluster_names and lockout.includes(order)
+    ]
     return sorted(on_cluster, key=lambda order: (order.name, order.made_on))
 
 

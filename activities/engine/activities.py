@@ -7,14 +7,17 @@ from __future__ import annotations
 
 import logging
 import time
+from collections.abc import Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 from temporalio import activity
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
 from activities.api import conditions, gates, origin, poll_intervals
 from activities.api.declaration import OrderKind
+from activities.api.kinds import LEASE
+from activities.api.lockout import Lockout
 from activities.api.order import OrderRef
 from activities.api.payloads import (
     AdmissionResult,
@@ -64,7 +67,7 @@ class OrderActivities:
     async def admit(self, ref: OrderRef) -> AdmissionResult:
         """Reads order and plane, runs the gates, and adds the finalizer. A Ready order also gets a read-only check."""
         with as_application_errors():
-            admission, raw, order_cluster = await self._reader.read_with_gates(ref)
+            admission, raw, order_cluster, lockouts = await self._reader.read_with_gates(ref)
             if (
                 admission.state is not LifecycleState.PRESENT
                 or raw is None
@@ -73,7 +76,7 @@ class OrderActivities:
             ):
                 return admission
             if not self._needs_finalizer(ref, admission):
-                return await self._with_outcome(ref, admission)
+                return await self._with_lockouts(ref, await self._with_outcome(ref, admission), lockouts)
             kind = self._kinds[ref.kind]
             finalizers = [*(raw["metadata"].get("finalizers") or []), kind.finalizer]
             try:
@@ -90,6 +93,7 @@ class OrderActivities:
                 update={"finalized": True, "resource_version": live["metadata"]["resourceVersion"]}
             )
             admission = await self._with_children(ref, admission.model_copy(update={"order": order, "begun": True}))
+            admission = await self._with_lockouts(ref, admission, lockouts)
             if admission.refused or admission.trouble:
                 # No step runs. If the order vanishes now, its teardown must not remove what an earlier order has left.
                 return _with_order(admission, owns_nothing=True)
@@ -222,7 +226,7 @@ class OrderActivities:
         return removal.due or removal.remaining != wait.left or removal.blockers != wait.verdicts
 
     async def _order_has_changed(self, wait: PollInput) -> bool:
-        admission = (await self._reader.read_with_gates(wait.ref)).admission
+        admission, _, _, lockouts = await self._reader.read_with_gates(wait.ref)
         order = admission.order
         if not _is_order_unchanged(admission, wait, LifecycleState.PRESENT):
             return True
@@ -239,6 +243,8 @@ class OrderActivities:
                 return True
         if collided := (await self._with_prefix_owner(wait.ref, admission, is_poll=True)).refused:
             return collided != wait.verdicts
+        if lockouts:
+            return not order.paused
         result = await self._runner.check(StepInput(ref=wait.ref, order=order, plane=admission.plane))
         if result.outcome.verdicts != wait.verdicts:
             return True
@@ -258,6 +264,27 @@ class OrderActivities:
         if checked.found is not None:
             return await self._with_prefix_owner(ref, checked)
         return await self._with_children(ref, checked)
+
+    async def _with_lockouts(
+        self, ref: OrderRef, admission: AdmissionResult, lockouts: Sequence[Lockout]
+    ) -> AdmissionResult:
+        """Undoes the lockouts of an order that has returned, and rejects the order until that is done.
+
+        Call it last, because the order must have passed every other gate, including that of its namespace's UID.
+        """
+        if not lockouts or admission.refused or admission.trouble or admission.state is not LifecycleState.PRESENT:
+            return admission
+        now = datetime.now(UTC)
+        # The worker deletes a Lease without a report by itself, because that lockout has not begun.
+        for lockout in lockouts:
+            if lockout.report is not None and not lockout.undo and not admission.order.paused:
+                undo = lockout.model_copy(update={"undo": True, "since": now, "requested": now}).lease()
+                undo["metadata"]["uid"] = lockout.uid
+                await self._clusters.management.patch(LEASE, lockout.plane_namespace, lockout.name, undo)
+                _log.info("the order has returned, so its access is restored", extra={"order": ref.workflow_id})
+        kind = self._kinds[ref.kind]
+        verdicts = kind.rejection_verdicts(admission.order.spec, gates.ORDER_RETURNED)
+        return with_refusal(kind, ref, admission.model_copy(update={"found": None}), gates.ORDER_RETURNED, verdicts)
 
     async def _with_children(self, ref: OrderRef, admission: AdmissionResult) -> AdmissionResult:
         """Adds the cluster name that the order's children carry, and rejects the order if they are another's."""
@@ -439,7 +466,8 @@ class OrderActivities:
         if gates.check_cluster_name(ref) or gates.check_order_name(ref):
             # An order whose name or cluster name does not fit in a label never gets children, so it needs no finalizer.
             return False
-        return kind.removal.when_frozen or kind.check_assignment(ref, order.plane_key, plane) is None
+        is_allowed = not order.invalid and kind.check_assignment(ref, order.plane_key, plane) is None
+        return kind.removal.when_frozen or is_allowed
 
 
 def _with_order(admission: AdmissionResult, **fields: object) -> AdmissionResult:

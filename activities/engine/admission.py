@@ -23,7 +23,7 @@ from activities.api.decision import fingerprint, parse_child
 from activities.api.declaration import DeclaredKinds, OrderKind
 from activities.api.inherited import InheritedMetadata
 from activities.api.kinds import CONTROL_PLANE, LEASE, SECRET, Kind
-from activities.api.lockout import NAMESPACE_LABEL, Lockout, LockoutPhase, lease_name, spec_version
+from activities.api.lockout import NAMESPACE_LABEL, Lockout, LockoutPhase, lease_name, order_lease_name, spec_version
 from activities.api.order import OrderRef, holder_of, plane_of
 from activities.api.owners import order_labels
 from activities.api.payloads import AdmissionResult, LifecycleState, ObservedOrder, StepInput
@@ -136,32 +136,37 @@ async def plane_of_tenant(
 
 
 # -- lockouts ----------------------------------------------------------------------------------------------------------
-# Finds the lockouts of an order, with one request.
+# Finds the lockouts of an order.
 #
-# The request is sent after the admission was scheduled, and the watcher signals the orders after a lockout has changed.
+# The requests are sent after the admission was scheduled, and the watcher signals the orders after a lockout's change.
 # So no order stays admitted on an outdated read, as it could with a cache.
 
 
 class LockoutReader:
-    def __init__(self, clusters: Clusters, cluster_names: ClusterNames) -> None:
+    def __init__(self, clusters: Clusters, kinds: DeclaredKinds, cluster_names: ClusterNames) -> None:
         self._clusters = clusters
+        self._kinds = kinds
         self._cluster_names = cluster_names
 
-    async def read(self, ref: OrderRef, plane: ControlPlane | None) -> list[Lockout]:
-        """Returns the lockouts of the order's namespace. A target cluster can have one under each of its names."""
+    async def read(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> list[Lockout]:
+        """Returns the lockouts of the order and its namespace. A target cluster can have them under each name."""
         if plane is None or ref.kind == CONTROL_PLANE.kind:
             return []
         if ref.cluster:
             return [lockout.of_plane(plane.metadata.name) for lockout in await self._read_target_lockouts(ref, plane)]
-        name = lease_name(plane.namespace, ref.namespace, "")
-        lease = await self._clusters.management.reads.since_scheduled(LEASE, plane.namespace, name)
-        lockout = Lockout.from_lease(lease) if lease else None
-        return [lockout.of_plane(plane.metadata.name)] if lockout else []
+        names = [lease_name(plane.namespace, ref.namespace, "")]
+        if self._kinds[ref.kind].cutoffs and not order.was_ready:
+            # An order cannot be Ready once its access is revoked, so only the others need this request.
+            names.append(order_lease_name(plane.namespace, ref))
+        reads = self._clusters.management.reads
+        leases = await run_concurrently(*(reads.since_scheduled(LEASE, plane.namespace, name) for name in names))
+        lockouts = filter(None, map(Lockout.parse, filter(None, leases)))
+        return [lockout.of_plane(plane.metadata.name) for lockout in lockouts]
 
     async def _read_target_lockouts(self, ref: OrderRef, plane: ControlPlane) -> list[Lockout]:
         listed = await self._clusters.management.list(LEASE, plane.namespace, labels={NAMESPACE_LABEL: ref.namespace})
-        parsed = filter(None, map(Lockout.from_lease, listed["items"]))
-        lockouts = [lockout for lockout in parsed if lockout.cluster]
+        parsed = filter(None, map(Lockout.parse, listed["items"]))
+        lockouts = [lockout for lockout in parsed if lockout.cluster and lockout.includes(ref)]
         if all(lockout.cluster == ref.cluster for lockout in lockouts):
             return lockouts
         names = await self._cluster_names.of_namespace(plane.namespace, ref.namespace, ref.cluster)
@@ -343,12 +348,14 @@ def _shows_signs_of_a_move(ref: OrderRef, order: ObservedOrder) -> bool:
 class OrderReadResult(NamedTuple):
     """An order as it was read, with its body and its cluster. Those two are None if the order counts as gone.
 
-    raw  the body, for updating the order. Read its values from `admission.order`, which is validated on any cluster
+    raw       the body, for updating the order. Read its values from `admission.order`, which is validated
+    lockouts  those that have revoked the access of only this order, while it was gone. `admission` ignores them
     """
 
     admission: AdmissionResult
     raw: Object | None = None
     order_cluster: Cluster | None = None
+    lockouts: tuple[Lockout, ...] = ()
 
 
 class AdmissionReader:
@@ -361,7 +368,7 @@ class AdmissionReader:
         self._kinds = kinds
         self._cluster_names = cluster_names
         self._validator = OrderValidator(clusters, kinds, cluster_names, options.target_check)
-        self._lockouts = LockoutReader(clusters, cluster_names)
+        self._lockouts = LockoutReader(clusters, kinds, cluster_names)
         self._namespaces = namespaces.NamespaceUidCache()
 
     async def _read_order(self, ref: OrderRef) -> OrderReadResult:
@@ -410,7 +417,7 @@ class AdmissionReader:
 
     async def read_with_gates(self, ref: OrderRef) -> OrderReadResult:
         """Reads the order. Unless it is deleted, also reads its plane and lockouts, and runs the gates."""
-        admission, raw, order_cluster = await self._read_order(ref)
+        admission, raw, order_cluster, _ = await self._read_order(ref)
         if raw is None or order_cluster is None or admission.state is LifecycleState.DELETING:
             return OrderReadResult(admission, raw, order_cluster)
         kind = self._kinds[ref.kind]
@@ -425,7 +432,7 @@ class AdmissionReader:
             plane = admission.plane
             if kind.check_assignment(ref, order.plane_key, plane) is None:
                 reads: list[Any] = await run_concurrently(
-                    self._lockouts.read(ref, plane),
+                    self._lockouts.read(ref, order, plane),
                     self._namespace_uid(ref, order, order_cluster),
                     self._validator.confirm_plane(ref, raw, order, plane),
                 )
@@ -437,11 +444,9 @@ class AdmissionReader:
             if will_be_retried(error):
                 raise
             return OrderReadResult(admission.model_copy(update={"trouble": str(error)}), raw, order_cluster)
-        admission = self._apply_gates(ref, admission, lockouts)
-        if order.invalid:
-            # Withhold the ControlPlane, because an order gets its finalizer only if its ControlPlane allows it.
-            admission = admission.model_copy(update={"plane": None})
-        return OrderReadResult(admission, raw, order_cluster)
+        admission = self._apply_gates(ref, admission, [lockout for lockout in lockouts if not lockout.order])
+        own = tuple(lockout for lockout in lockouts if lockout.order and lockout.is_closed)
+        return OrderReadResult(admission, raw, order_cluster, own)
 
     async def _namespace_uid(self, ref: OrderRef, order: ObservedOrder, order_cluster: Cluster) -> str:
         """Returns the uid for the owner reference of a delivered Secret, and for the record of a new order."""

@@ -40,7 +40,7 @@ from activities.clients.kube.cluster import Cluster, ClusterReader, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from activities.engine.admission import plane_of_tenant
 from activities.engine.cluster_names import ClusterNames
-from activities.engine.context import StepContext
+from activities.engine.context import StepContext, record_plane_event
 from activities.engine.errors import ChangedBack, StepExpired, StepObsolete, as_application_errors
 from activities.engine.guard import WriteGuard
 from activities.engine.projection import Fill, Projection
@@ -48,7 +48,7 @@ from activities.engine.runner import StepRunner
 from activities.engine.status import used_status
 from activities.engine.steps import FUNCTIONS, Registry
 from activities.keystone.membership import granted_assignments
-from activities.lockout import contract, decide
+from activities.lockout import contract, decide, orphans
 from activities.lockout.contract import LeaseRef, NextPass
 from activities.lockout.decide import Tenant, TenantOrder
 from activities.lockout.owners import find_orders
@@ -73,21 +73,28 @@ class LockoutPassRunner:
         self._runner = runner
         self._management = runner.clusters.management
 
-    async def run(self, lockout: Lockout, planes: Sequence[ControlPlane]) -> list[AccessEntry]:
+    async def run(
+        self, lockout: Lockout, planes: Sequence[ControlPlane], others: Sequence[Lockout] = ()
+    ) -> list[AccessEntry]:
         """Runs all cutoffs of the namespace's orders once, and returns the state of each user, role or other access.
 
         A failure that concerns one order leaves its access pending. A kind of children that cannot be listed is
         pending too, because it may hide orders. Raises `StepObsolete` if the request has changed.
 
         planes  all planes in the Lease's namespace, because a child does not name its plane
+        others  the lockouts of single orders, whose access is left to them
         """
-        kinds = list(self._runner.registry)
+        kinds = _kinds_of(lockout, self._runner.registry)
         searches = (find_orders(self._management, kind, lockout, with_traces=True) for kind in kinds)
         found_by_kind = await run_concurrently(*searches)
         work: list[tuple[AccessCutoff, OrderRef]] = []
         unlisted = []
         for kind, found in zip(kinds, found_by_kind, strict=True):
-            work += product(cutoffs_for(lockout, kind.cutoffs), found.orders)
+            work += [
+                (cutoff, order)
+                for cutoff, order in product(cutoffs_for(lockout, kind.cutoffs), found.orders)
+                if not (cutoff.for_orphans and any(other.includes(order) for other in others))
+            ]
             unlisted += [
                 AccessEntry(order=f"any {kind.name}", what=f"its {child.kind} objects", message=f"Not checked: {error}")
                 for child, error in found.unlisted.items()
@@ -124,6 +131,14 @@ class LockoutPassRunner:
             return [AccessEntry(order=named, what=cutoff.purpose, message=str(error))]
         return [access.model_copy(update={"order": named}) for access in progress.accesses]
 
+    async def announce(self, order: OrderRef, lockout: Lockout, planes: Sequence[ControlPlane]) -> None:
+        """Creates an Event on the ControlPlane when the access of an order's orphaned children is revoked."""
+        message = (
+            f"Revoked the access of {order.workflow_id}, because its teardown cannot run. No data was deleted. Run"
+            " `c5c3-orders doctor` for the next step."
+        )
+        await record_plane_event(self._context(order, lockout, planes), "RevokedOrphan", message)
+
     def _context(self, order: OrderRef, lockout: Lockout, planes: Sequence[ControlPlane]) -> StepContext:
         runner = self._runner
         kind = runner.registry[order.kind]
@@ -141,6 +156,11 @@ class LockoutPassRunner:
             guard,
             options=runner.options,
         )
+
+
+def _kinds_of(lockout: Lockout, registry: Registry) -> list[OrderKind]:
+    order = lockout.order_ref
+    return [kind for kind in registry if order is None or order.kind == kind.name]
 
 
 def _plane_for(kind: OrderKind, planes: Sequence[ControlPlane]) -> ControlPlane:
@@ -188,7 +208,7 @@ class _LockoutGuard(WriteGuard):
 
     async def _verify(self) -> None:
         lease = await self._order_cluster.reads.after(self._started_at, LEASE, self._ref.namespace, self._ref.name)
-        current = Lockout.from_lease(lease) if lease else None
+        current = Lockout.parse(lease) if lease else None
         if current is None or current.uid != self._lockout.uid or current.undo != self._lockout.undo:
             raise StepObsolete(f"the revocation request in Lease {self._ref.key} has changed")
         # Stop once the undo has begun to restore access, because the orders may already have new credentials.
@@ -219,13 +239,16 @@ class LockoutEnforcer:
         with as_application_errors():
             management = self._clusters.management
             live = await management.get(LEASE, lease.namespace, lease.name)
-            lockout = Lockout.from_lease(live) if live else None
+            lockout = Lockout.parse(live) if live else None
             if lockout is None:
                 return NextPass()
             report = decide.starting_report(lockout, datetime.now(UTC))
-            if decide.is_expired(report, datetime.now(UTC)):
+            if decide.is_expired(report, datetime.now(UTC)) or await self._is_needless(lockout):
                 # Delete only this version of the Lease, because the CLI may have just written a new request to it.
                 await management.delete(LEASE, lease.namespace, lease.name, lockout.uid, lockout.resource_version)
+                return NextPass()
+            if lockout.order and await self._has_to_wait(lockout):
+                # The watcher starts another run within minutes.
                 return NextPass()
             try:
                 report = await self._run_current_phase(lockout, report)
@@ -247,6 +270,24 @@ class LockoutEnforcer:
                 await self._annotate(lockout, {REPORT: report.text})
                 _log_progress(lockout, report)
             return NextPass(seconds=decide.seconds_until_next_pass(report, datetime.now(UTC)))
+
+    async def _is_needless(self, lockout: Lockout) -> bool:
+        """True for the lockout of a single order that must not begin, or whose children are gone."""
+        if not lockout.order or lockout.undo:
+            return False
+        kinds = _kinds_of(lockout, self._registry)
+        if not kinds or (lockout.report is None and await self._has_to_wait(lockout)):
+            return True
+        return not await orphans.is_needed(self._clusters, kinds[0], await self._with_other_names(lockout))
+
+    async def _has_to_wait(self, lockout: Lockout) -> bool:
+        """True while a pause stops the lockout of a single order, or that of its whole namespace takes its place."""
+        management = self._clusters.management
+        planes = (await management.list(CONTROL_PLANE, lockout.plane_namespace, metadata_only=True))["items"]
+        if not planes or any(is_paused(plane["metadata"].get("annotations")) for plane in planes):
+            return True
+        related = await orphans.related_lockouts(management, await self._with_other_names(lockout))
+        return any(not other.order for other in related)
 
     async def _run_current_phase(self, lockout: Lockout, report: LockoutReport) -> LockoutReport:
         """Does the work of the present phase, and returns the next report."""
@@ -270,13 +311,20 @@ class LockoutEnforcer:
                 UNREADY: " ".join(sorted(decide.preexisting_faults(lockout, tenant))),
             }
             await self._annotate(lockout, {**recorded, REPORT: report.text})
-        accesses = await self._passes.run(await self._with_other_names(lockout), planes)
+        named = await self._with_other_names(lockout)
+        # The undo for a namespace must not restore the access of an order that is gone.
+        is_undo_for_all = lockout.undo and not lockout.order
+        related = await orphans.related_lockouts(self._clusters.management, named) if is_undo_for_all else []
+        accesses = await self._passes.run(named, planes, [each for each in related if each.order and each.report])
         if lockout.undo:
             return decide.report_after_enabling(lockout, report, accesses, tenant, datetime.now(UTC))
         projects = decide.disabled_projects(lockout, accesses)
         if projects != lockout.projects:
             await self._annotate(lockout, {PROJECTS: " ".join(sorted(projects))})
-        return decide.report_after_revoking(report, accesses, tenant, datetime.now(UTC))
+        following = decide.report_after_revoking(report, accesses, tenant, datetime.now(UTC))
+        if lockout.order_ref and following.phase is LockoutPhase.TAKEN and report.phase is not LockoutPhase.TAKEN:
+            await self._passes.announce(lockout.order_ref, lockout, planes)
+        return following
 
     async def _with_other_names(self, lockout: Lockout) -> Lockout:
         """Adds the target cluster's other names, because children keep the name that it had at their creation."""
@@ -295,6 +343,9 @@ class LockoutEnforcer:
 
     async def _read_tenant(self, lockout: Lockout, planes: list[ControlPlane]) -> Tenant:
         """Reads the namespace's orders. A failure is part of the result, because a pass does not need them."""
+        if lockout.order and not lockout.undo:
+            # Any order of this name has arrived after the Lease, and so has never run a step.
+            return Tenant()
         try:
             async with asyncio.timeout(_TARGET_SECONDS if lockout.cluster else _MANAGEMENT_SECONDS):
                 return await self._read_orders(lockout, planes)
@@ -310,7 +361,7 @@ class LockoutEnforcer:
     async def _read_orders(self, lockout: Lockout, planes: list[ControlPlane]) -> Tenant:
         order_cluster = await self._clusters.get(lockout.cluster)
         by_key = {plane.key: plane for plane in planes}
-        kinds = [kind for kind in self._registry if kind.plane and kind.resource != CONTROL_PLANE]
+        kinds = [kind for kind in _kinds_of(lockout, self._registry) if kind.plane and kind.resource != CONTROL_PLANE]
         if lockout.cluster:
             kinds = [kind for kind in kinds if kind.on_targets]
         orders_by_kind = await run_concurrently(*(_orders_of(order_cluster, kind, lockout, by_key) for kind in kinds))
@@ -339,7 +390,7 @@ def _tenant_order(kind: OrderKind, lockout: Lockout, plane: ControlPlane, raw: O
     """Returns the parts of an order that a lockout uses. None if it is deleted, or is never provisioned."""
     meta = Meta.model_validate(raw["metadata"])
     ref = OrderRef(kind=kind.name, cluster=lockout.cluster, namespace=lockout.namespace, name=meta.name)
-    if meta.deletion_timestamp or gates.check_order_name(ref):
+    if meta.deletion_timestamp or gates.check_order_name(ref) or not lockout.includes(ref):
         return None
     paused = {PAUSED: "true"} if is_paused(meta.annotations) else {}
     lean = Meta(**meta.model_dump(include={"name", "uid", "generation", "creation_timestamp"}), annotations=paused)
@@ -348,7 +399,7 @@ def _tenant_order(kind: OrderKind, lockout: Lockout, plane: ControlPlane, raw: O
 
 
 def _log_progress(lockout: Lockout, report: LockoutReport) -> None:
-    subject = f"lockout of namespace {lockout.namespace} from the ControlPlanes in {lockout.plane_namespace}"
+    subject = f"lockout of {lockout.subject} from the ControlPlanes in {lockout.plane_namespace}"
     if report.trouble:
         _log.warning("%s: %s", subject, report.trouble, extra={"cluster": lockout.cluster})
     elif lockout.report is None or report.phase is not lockout.phase:

@@ -55,7 +55,7 @@ crds:
   install: true
 
 # Deny requests that remove the finalizer from an order that is being deleted, unless the order is paused. If false,
-# such requests only get a warning. Removing the finalizer skips the teardown, so the order's credentials stay valid.
+# such requests only get a warning. Removing the finalizer skips the teardown, so the order's resources are left behind.
 protectFinalizers: false
 
 planes:
@@ -258,8 +258,8 @@ worker:
 watcher:
   # The number of watcher replicas. With leader election, only one is active at a time.
   replicas: 2
-  # Watcher settings: `resyncSeconds`, `ringsPerSecond`, `coldRingsPerSecond` and `ringConcurrency`. Each one sets the
-  # corresponding `C5C3_` variable in docs/settings.md.
+  # Watcher settings: `resyncSeconds`, `orphanSeconds`, `ringsPerSecond`, `coldRingsPerSecond` and `ringConcurrency`.
+  # Each one sets the corresponding `C5C3_` variable in docs/settings.md.
   settings: {}
   resources:
     # Resource requests for the watcher container.

@@ -71,8 +71,8 @@ rules:
   - apiGroups: [c5c3.io]
     resources: [credentialrotations/status]
     verbs: [patch]
-  # Emit the RotationNudged and ScheduledRotationDeferred events for CredentialRotations, and DeletingProject for
-  # ControlPlanes.
+  # Emit the RotationNudged and ScheduledRotationDeferred events for CredentialRotations, and DeletingProject,
+  # RetainingProject and RevokedOrphan in the namespaces of ControlPlanes.
   - apiGroups: [""]
     resources: [events]
     verbs: [create]
@@ -164,7 +164,7 @@ rules:
   # Startup: the worker does not run while CobaltCore renews its Lease (c5c3.openstack.c5c3.io), and `run` lists Leases
   # in all namespaces to detect another installation.
   # Revocations: read and watch their Leases in the ControlPlane's namespace, patch them to report progress, and delete
-  # them when a revocation is undone.
+  # them when a revocation is undone. The watcher creates them for orphans.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, patch, delete, deletecollection]

@@ -46,5 +46,5 @@ crds:
   install: true
 
 # Deny requests that remove the finalizer from an order that is being deleted, unless the order is paused. If false,
-# such requests only get a warning. Removing the finalizer skips the teardown, so the order's credentials stay valid.
+# such requests only get a warning. Removing the finalizer skips the teardown, so the order's resources are left behind.
 protectFinalizers: false

@@ -26,7 +26,7 @@ import aiohappyeyeballs
 Answer = TypeVar("Answer")
 
 _BEGIN = datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC)
-_READERS = ("activities.", "workflows.", "tests.")
+_READERS = ("activities.", "workflows.", "tests.", "watcher.queue.orphans")
 
 
 class Clock(selectors.DefaultSelector):

@@ -154,6 +154,11 @@ class PlaneViews:
         plane = with_namespace_lists(self.plane, entries, allowed)
         return self._registry[ref.kind].check_assignment(ref, plane.key, plane) is None
 
+    def assignment(self, ref: OrderRef) -> NamespaceAssignment | None:
+        """Returns the entry that applies to the order's namespace."""
+        plane = with_namespace_lists(self.plane, *self._namespace_entries(ref.namespace))
+        return plane.assignment(ref.namespace, ref.cluster)
+
     def changed(self, before: PlaneViews, orders: Iterable[OrderRef]) -> frozenset[OrderRef]:
         """Returns those of the `orders` whose view of this version of the plane differs from their view of `before`."""
         if self._without_entries == before._without_entries:
@@ -196,6 +201,9 @@ class PlaneViews:
         # Add only the fields that are set, so that a release with a new field does not signal every project.
         if services := entry.quota_services:
             facts += [entry.quotas.by_service, plane.spec.quota_endpoints.model_dump(include=services)]
+        if plane.spec.quota_endpoints.by_service:
+            # The order's message says whether a project that is in use is retained.
+            facts.append("usage")
         if further := entry.model_dump(include={"retain_projects", "project_quotas"}):
             facts.append(further)
         return facts

@@ -11,11 +11,12 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
 from activities.api.gates import ACCESS_REVOKED
-from activities.api.lockout import Lockout
+from activities.api.lockout import Lockout, lease_name, order_lease_name
 from activities.api.order import OrderRef
 from activities.clients.kube import bodies
 from activities.clients.kube.cluster import Object
@@ -61,9 +62,11 @@ class LockoutListener:
         self._record(_key(body), None if type_ == "DELETED" else self._read(body))
 
     def children_changed(self, orders: Iterable[OrderRef]) -> None:
-        places = set(map(_tenant_key, orders))
+        by_place = defaultdict[tuple[str, bool], list[OrderRef]](list)
+        for ref in orders:
+            by_place[_tenant_key(ref)].append(ref)
         for key, lockout in self._known.items():
-            if lockout.is_closed and _tenant_key(lockout) in places:
+            if lockout.is_closed and any(map(lockout.includes, by_place.get(_tenant_key(lockout), ()))):
                 self._signal_soon(key)
 
     def run_ended(self, namespace: str, name: str) -> None:
@@ -74,9 +77,16 @@ class LockoutListener:
     def is_revoked(self, ref: OrderRef) -> bool:
         """True if a lockout has revoked the access of the order's namespace."""
         plane = self._index.plane(ref)
-        if plane is None:
-            return False
-        return any(lockout.revokes(plane[0], ref.namespace, ref.cluster) for lockout in self._known.values())
+        return plane is not None and self._is_closed(plane[0], lease_name(plane[0], ref.namespace, ref.cluster))
+
+    def has_lockout(self, plane_namespace: str, ref: OrderRef) -> bool:
+        """True if the order has a lockout of its own, in any phase, or the access of its namespace is revoked."""
+        if (plane_namespace, order_lease_name(plane_namespace, ref)) in self._known:
+            return True
+        return self._is_closed(plane_namespace, lease_name(plane_namespace, ref.namespace, ref.cluster))
+
+    def _is_closed(self, namespace: str, name: str) -> bool:
+        return (namespace, name) in self._known and self._known[namespace, name].is_closed
 
     async def run(self) -> None:
         while True:
@@ -97,7 +107,7 @@ class LockoutListener:
 
     def _read(self, lease: Object) -> Lockout | None:
         """Returns the parts of a lockout that are used here. None if it is invalid, or exceeds the `Capacity`."""
-        lockout = Lockout.from_lease(lease)
+        lockout = Lockout.parse(lease)
         if lockout is None:
             return None
         lockout = lockout.model_copy(update={"intact": frozenset(), "unready": None, "projects": frozenset()})
@@ -152,7 +162,7 @@ class LockoutListener:
     def _affected_orders(self, lockout: Lockout) -> list[OrderRef]:
         planes = [plane for plane in self._index.planes if plane[0] == lockout.plane_namespace]
         orders = (ref for plane in planes for ref in self._index.of_plane(plane))
-        return [ref for ref in orders if _tenant_key(ref) == _tenant_key(lockout)]
+        return [ref for ref in orders if _tenant_key(ref) == _tenant_key(lockout) and lockout.includes(ref)]
 
 
 def _tenant_key(subject: OrderRef | Lockout) -> tuple[str, bool]:

@@ -198,6 +198,17 @@ groups:
             with no order to track them.
           runbook_url: docs/runbook.md#c5c3childrenwithoutorder
 
+      - alert: C5C3OrphansNotRevoked
+        expr: max by (cluster) (c5c3_namespaces_with_unrevoked_orphans) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $value }} namespaces on cluster {{ $labels.cluster }} have lost orders whose credentials still work.'
+          description: >-
+            The operator revokes nothing while three or more namespaces of a cluster are affected, because a restore
+            may be in progress.
+          runbook_url: docs/runbook.md#c5c3orphansnotrevoked
+
       - alert: C5C3OpenBaoUnreachable
         expr: >-
           (

@@ -50,7 +50,13 @@ EVERYTHING: Object = {
         "priorityClassName": "system-cluster-critical",
     },
     "watcher": {
-        "settings": {"ringsPerSecond": 20.5, "coldRingsPerSecond": 0.1, "ringConcurrency": 5, "resyncSeconds": 0},
+        "settings": {
+            "ringsPerSecond": 20.5,
+            "coldRingsPerSecond": 0.1,
+            "ringConcurrency": 5,
+            "resyncSeconds": 0,
+            "orphanSeconds": 900,
+        },
         "extraEnv": [{"name": "SSL_CERT_FILE", "value": "/etc/authorities/all.pem"}],
         "extraVolumes": [{"name": "authorities", "configMap": {"name": "authorities"}}],
         "extraVolumeMounts": [{"name": "authorities", "mountPath": "/etc/authorities", "readOnly": True}],

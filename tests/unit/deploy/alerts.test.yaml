@@ -60,6 +60,7 @@ tests:
       - {series: 'c5c3_oldest_due_rotation_age_seconds{kind="KeystoneUser",reason="AllReady"}', values: 80000+60x60}
       - {series: 'c5c3_oldest_due_rotation_age_seconds{kind="KeystoneUser",reason="Paused"}', values: 900000+60x60}
       - {series: 'c5c3_children_without_order{kind="Project"}', values: '0 0 3 3 0x56'}
+      - {series: 'c5c3_namespaces_with_unrevoked_orphans{cluster="edge"}', values: '0 0 3 0x57'}
       - {series: 'c5c3_orders{kind="KeystoneService",ready="False",reason="WaitingForCatalog"}', values: 3x60}
       - {series: 'c5c3_openbao_request_duration_seconds_count{method="GET",code="200"}', values: 0+6x60}
       - {series: 'c5c3_openbao_request_duration_seconds_count{method="GET",code="none"}', values: 0+1x60}
@@ -80,6 +81,7 @@ tests:
       - {eval_time: 50m, alertname: C5C3RotationDelayed, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3TeardownStuck, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3ChildrenWithoutOrder, exp_alerts: []}
+      - {eval_time: 3m, alertname: C5C3OrphansNotRevoked, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3OpenBaoUnreachable, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3ErrorRateHigh, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3RunsFailing, exp_alerts: []}
@@ -221,6 +223,7 @@ tests:
       - {series: 'c5c3_oldest_unready_order_age_seconds{kind="MariaDBDatabase",reason="DatabaseCollision"}', values: 0+60x60}
       - {series: 'c5c3_oldest_deletion_age_seconds{kind="MariaDBDatabase",reason="Deleting"}', values: 0+60x60}
       - {series: 'c5c3_children_without_order{kind="User"}', values: 2x60}
+      - {series: 'c5c3_namespaces_with_unrevoked_orphans{cluster="edge"}', values: 4x60}
       - {series: 'c5c3_orders{kind="MariaDBDatabase",reason="CredentialRefreshOverdue"}', values: 3x60}
       - {series: 'c5c3_children_without_order{kind="Project"}', values: 0x60}
       - {series: 'c5c3_openbao_request_duration_seconds_count{method="POST",code="none"}', values: 0+2x60}
@@ -300,6 +303,14 @@ tests:
               description: The operator will not remove these orphaned objects. Their resources remain in Keystone, OpenBao or MariaDB with no order to track them.
               runbook_url: docs/runbook.md#c5c3childrenwithoutorder
       - {eval_time: 14m, alertname: C5C3ChildrenWithoutOrder, exp_alerts: []}
+      - eval_time: 3m
+        alertname: C5C3OrphansNotRevoked
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: edge}
+            exp_annotations:
+              summary: 4 namespaces on cluster edge have lost orders whose credentials still work.
+              description: The operator revokes nothing while three or more namespaces of a cluster are affected, because a restore may be in progress.
+              runbook_url: docs/runbook.md#c5c3orphansnotrevoked
       - eval_time: 8m
         alertname: C5C3OpenBaoUnreachable
         exp_alerts:

@@ -214,7 +214,7 @@ def test_entry_without_a_type_is_torn_down_although_it_names_a_control_plane_in_
         await story.intruder.edit(ref, "serviceType", None)
         await edit(story, "entry", "controlPlaneRef.namespace", "foreign", "honest")
         await story.world.delete(ref)
-        await story.settles(8)
+        await story.settles(12)
         assert (await story.world.find(ref), story.inventory.access(ref)) == (None, [])
 
     play("entry", test)

@@ -335,13 +335,13 @@ def _is_revoked(order: Order, lockouts: Sequence[Lockout]) -> bool:
 
 
 # -- lockouts ----------------------------------------------------------------------------------------------------------
-# Names the namespaces whose access is revoked. Each is a warning, because its orders are not served.
+# Names the namespaces and orphaned orders whose access is revoked.
 
 
 async def check_lockouts(management: Cluster) -> list[Check]:
     leases = (await management.list(LEASE, labels=LABELS))["items"]
     lockouts = [
-        lockout for lockout in map(Lockout.from_lease, leases) if lockout and lockout.phase is not LockoutPhase.RESTORED
+        lockout for lockout in map(Lockout.parse, leases) if lockout and lockout.phase is not LockoutPhase.RESTORED
     ]
     if not lockouts:
         return []
@@ -358,6 +358,13 @@ def _check(lockout: Lockout) -> Check:
     if lockout.covers_projects and not lockout.undo:
         command += " --disable-projects"
     subject = f"`{command}` was run {age(lockout.since)} ago for the ControlPlanes in {lockout.plane_namespace}"
+    details = f"run the command again for details: {command}{lockout.plane_option}"
+    to_restore = f"to restore access: {lockout.undo_command}"
+    if lockout.order_ref:
+        action = "restoration" if lockout.undo else "revocation"
+        subject = f"the automatic {action} for {lockout.order_ref.workflow_id} began {age(lockout.requested)} ago"
+        details = "check the worker's log, and that the ControlPlane is not paused"
+        to_restore = 'follow "Clean up after a removed finalizer" in docs/how-to/deletions.md, or unpause the order'
     if lockout.report is None:
         return warn(AREA, f"{subject}, but no worker has responded", "check the watcher and worker logs")
     left = [f"{access.order} ({access.what})" for access in lockout.report.accesses if not access.done]
@@ -366,11 +373,10 @@ def _check(lockout: Lockout) -> Check:
         # The report has no entries until the worker's first pass has finished.
         problem = "the worker has started, and has not reported a result yet"
     if problem:
-        remedy = f"run the command again for details: {command}{lockout.plane_option}"
-        return warn(AREA, f"{subject}, but is not complete: {problem}", remedy)
+        return warn(AREA, f"{subject}, but is not complete: {problem}", details)
     if lockout.undo:
         return ok(AREA, f"{subject}, and access is being restored")
-    return warn(AREA, f"{subject}, and the provisioned access is revoked", f"to restore access: {lockout.undo_command}")
+    return warn(AREA, f"{subject}, and the provisioned access is revoked", to_restore)
 
 
 # -- Ready orders ------------------------------------------------------------------------------------------------------

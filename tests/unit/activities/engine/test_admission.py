@@ -29,7 +29,7 @@ from activities.api.kinds import (
 from activities.api.lockout import Lockout, LockoutReport
 from activities.api.naming import ownership_labels
 from activities.api.order import OrderRef
-from activities.api.payloads import AdmissionResult, LifecycleState
+from activities.api.payloads import AdmissionResult, LifecycleState, ObservedOrder
 from activities.api.requests import ROTATE, ROTATE_NOW
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import Clusters
@@ -123,8 +123,8 @@ async def test_lockout_follows_a_renamed_cluster_and_spares_other_clusters() -> 
         await claims.claim(clusters.management, "openstack", name, holder.workflow_id, ownership_labels(holder))
     for cluster in ("", "old", "other"):
         await clusters.management.create(LEASE, lockout(cluster).lease())
-    reader = LockoutReader(clusters, ClusterNames(clusters, REGISTRY))
-    assert [each.cluster for each in await reader.read(NEW, PLANE)] == ["old"]
+    reader = LockoutReader(clusters, REGISTRY, ClusterNames(clusters, REGISTRY))
+    assert [each.cluster for each in await reader.read(NEW, ObservedOrder(), PLANE)] == ["old"]
 
 
 @pytest.mark.parametrize(("holder", "made_on", "labeled"), [(NEW, "", OLD), (OLD, "", NEW), (OLD, "old", OLD)])

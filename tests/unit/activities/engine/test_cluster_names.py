@@ -13,6 +13,7 @@ import yaml
 
 from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
 from activities.api.naming import ownership_labels
+from activities.api.payloads import ObservedOrder
 from activities.clients.errors import ClusterError
 from activities.clients.kube import kubeconfig
 from activities.clients.kube.cluster import Cluster
@@ -285,7 +286,12 @@ async def test_lockout_applies_under_every_name_of_its_cluster_and_reading_it_wr
     before = clusters.management.version
     names = ClusterNames(clusters, REGISTRY)
     for name in (order().name, "a-new-order"):
-        assert bool(await LockoutReader(clusters, names).read(order(name, cluster="new"), PLANE)) is applies
+        assert (
+            bool(
+                await LockoutReader(clusters, REGISTRY, names).read(order(name, cluster="new"), ObservedOrder(), PLANE)
+            )
+            is applies
+        )
     if revoked:
         expected = {"old", "new"} if applies else {revoked}
         assert await names.of_namespace("openstack", "team-a", revoked) == expected

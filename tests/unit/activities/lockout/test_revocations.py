@@ -8,6 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE
+from activities.api.payloads import ObservedOrder
 from activities.api.removal import SWEPT_WITH
 from activities.engine.admission import LockoutReader
 from activities.engine.cluster_names import ClusterNames
@@ -78,10 +79,10 @@ async def test_revocation_before_a_new_grant_searches_on_its_own_import_of_the_p
 async def test_lockout_spares_a_control_plane_and_the_same_namespace_on_another_cluster() -> None:
     clusters = Registered(new=FakeApiServer())
     await clusters.management.create(LEASE, lockout().lease())
-    reader = LockoutReader(clusters, ClusterNames(clusters, REGISTRY))
-    assert await reader.read(ORDER, PLANE)
-    assert not await reader.read(NEW, PLANE)
-    assert not await reader.read(ORDER.model_copy(update={"kind": CONTROL_PLANE.kind}), PLANE)
+    reader = LockoutReader(clusters, REGISTRY, ClusterNames(clusters, REGISTRY))
+    assert await reader.read(ORDER, ObservedOrder(), PLANE)
+    assert not await reader.read(NEW, ObservedOrder(), PLANE)
+    assert not await reader.read(ORDER.model_copy(update={"kind": CONTROL_PLANE.kind}), ObservedOrder(), PLANE)
 
 
 @story_test

@@ -30,7 +30,7 @@ async def deploy_korc(story, replicas=1, **container):
 async def after_restore(story, *, dry_run=False):
     settings = SimpleNamespace(operator_namespace="c5c3-system")
     reach = SimpleNamespace(clusters=mock.AsyncMock(return_value=story.world.clusters), settings=settings)
-    return await restore.run(reach, dry_run=dry_run, keep_passwords=False, output="json")
+    return await restore.run(reach, dry_run=dry_run, keep_passwords=False, os_cloud=None, output="json")
 
 
 @pytest.mark.parametrize(

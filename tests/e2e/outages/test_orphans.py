@@ -1,0 +1,94 @@
+"""The access of an order ends by itself after its finalizer was removed, and never during a documented procedure."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+
+import pytest
+
+from deploy.local import kube
+from tests import ROOT
+from tests.support.command_line import run
+from tests.support.pages import blocks_under
+from tests.support.stack.lockouts import whole_tenant
+from tests.support.stack.reused_names import deleted, preview, ready, rejected, strip
+from tests.support.stack.shell import Shell
+from tests.support.stack.stage import LEASES, TARGET, until
+from tests.support.stack.vhosts import needs_broker
+from tests.support.stack.workers import watcher_with
+
+pytestmark = [pytest.mark.timeout(900), needs_broker]
+
+GRACE = 5
+
+
+def impatient_watcher(stage):
+    return watcher_with(stage, C5C3_ORPHAN_SECONDS=str(GRACE))
+
+
+async def lockouts(stage):
+    return await kube.items(stage.stack, "management", LEASES, selector="c5c3.io/lockout")
+
+
+async def test_every_kind_loses_its_access_and_returns_with_the_same_ids_and_data(real_stack, tmp_path):
+    async with whole_tenant(real_stack, tmp_path) as tenant:
+        team, secrets = tenant.identity, await tenant.delivered()
+        ids = [(await team.project.status())["projectID"], (await team.user.status())["userID"]]
+        endpoints = partial(real_stack.keystone.endpoints, (await tenant.entry.status())["serviceID"])
+        table = f"{tenant.database.effective}.kept"
+        await tenant.database.sql(secrets["database"], f"CREATE TABLE {table} AS SELECT 42 AS answer")
+        await tenant.vhost.send("kept")
+        async with real_stack.without("worker", "watcher"):
+            await strip(*tenant.orders)
+
+        async with impatient_watcher(real_stack):
+            await until(partial(tenant.accepted, secrets), lambda names: not names, 120)
+            await until(team.roles, lambda roles: not roles)
+            assert [row["enabled"] for row in await endpoints()] == [True]
+            assert team.user.workflow_id in (await run(real_stack.stack, "doctor")).out
+
+            await ready(*tenant.orders)
+            assert await tenant.accepted(await tenant.delivered()) == secrets.keys()
+            assert await tenant.accepted(secrets) == set()
+            assert [(await team.project.status())["projectID"], (await team.user.status())["userID"]] == ids
+            assert await tenant.database.sql(await tenant.database.delivered(), f"SELECT * FROM {table}") == [(42,)]
+            assert (await tenant.vhost.receive(), await tenant.leases()) == ("kept", [])
+
+
+async def test_later_namespace_on_a_target_cluster_does_not_restore_the_access(real_stack, tmp_path):
+    async with preview(real_stack, "target") as it, impatient_watcher(real_stack):
+        await it.team.ready()
+        password = await it.team.user.delivered()
+        await strip(*it.team.orders)
+        await until(partial(it.team.user.logs_in, password), lambda token: not token)
+        await it.replace()
+        commands = await rejected(*it.team.orders)
+        assert [row["enabled"] for row in await real_stack.keystone.users(name=it.team.name)] == [False]
+
+        await Shell(real_stack, tmp_path).run("\n".join(commands))
+        await ready(*it.team.orders)
+        assert await it.team.credential.logs_in()
+        await deleted(*it.team.orders)
+        assert (await it.keystone_ids(), await lockouts(real_stack)) == ([], [])
+
+
+async def test_slow_rebuild_of_a_target_cluster_by_the_manual_revokes_nothing(real_stack, tmp_path):
+    page, shell = ROOT / "docs" / "how-to" / "target-clusters.md", Shell(real_stack, tmp_path)
+    pause, hand_over, unpause = (block.text for block in blocks_under(page, "Rebuild or restore a cluster", "sh"))
+    async with preview(real_stack, "target") as it, impatient_watcher(real_stack):
+        await it.team.ready()
+        password, credential = await it.team.user.delivered(), await it.team.credential.delivered()
+        await shell.run(pause)
+        try:
+            await strip(*it.team.orders)
+            await it.replace()
+            await asyncio.sleep(3 * GRACE)
+            await asyncio.gather(*(order.place() for order in it.team.orders))
+            await shell.run(hand_over.replace("edge-1", TARGET))
+        finally:
+            await shell.run(unpause)
+        await ready(*it.team.orders)
+        assert await lockouts(real_stack) == []
+        assert all([await it.team.user.logs_in(password), await it.team.credential.logs_in(credential)])
+        await deleted(*it.team.orders)
