@@ -4,7 +4,7 @@ K-ORC takes any 404, and for some kinds any failure, for a finished deletion. It
 resource stays. So every deletion has three stages:
 
 1. A *record* notes how to find the resource. It is an import, so it also shows that Keystone responds.
-2. Once the child is gone, the resource is looked up (`lookup`).
+2. Once the child is gone, the resource is looked up between two proofs that Keystone responds (`lookup`).
 3. If it is found, an *adopter* takes it over and is deleted, and the lookup is repeated.
 
 A `Deletion` finds a user, project, service or endpoint by its ID. K-ORC cannot do that for role assignments and
@@ -14,7 +14,7 @@ application credentials, so `revocation` builds their record, lookup and adopter
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from activities.api.child import Child
@@ -36,6 +36,8 @@ from activities.keystone.lookup import Lookup, LookupPending, ResourceFound, pen
 
 ADOPTER = "-adopter-probe"
 """The suffix of an adopter."""
+SUFFIXES = (lookup.PROBE, lookup.PROOF_PRIOR, lookup.BY_FILTER, lookup.PROOF_AFTER, ADOPTER)
+"""The suffixes of all children that confirm one deletion."""
 
 # -- the stages --------------------------------------------------------------------------------------------------------
 
@@ -57,6 +59,10 @@ def await_record(
 
 def confirm_gone(search: Lookup, adopter: Body, observed: Observed) -> ChildState:
     """Returns READY once the resource is gone. The last probe of `search` imports it."""
+    assert search.proof is not None, "only a proof shows that a resource is gone"
+    meta = search.proof["metadata"]
+    name = meta["name"].removesuffix(lookup.PROOF_AFTER) + lookup.PROOF_PRIOR
+    search = replace(search, prior={**search.proof, "metadata": {**meta, "name": name}})
     message = search.message
     probe = search.probes[-1]
     is_by_id = "id" in probe["spec"]["import"]
@@ -130,7 +136,7 @@ class Deletion:
     @property
     def helpers(self) -> set[str]:
         """The names of the children that stay until the deletion is confirmed."""
-        return {self.name + HELPER + suffix for suffix in (lookup.PROBE, lookup.BY_FILTER, lookup.PROOF_AFTER, ADOPTER)}
+        return {self.name + HELPER + suffix for suffix in SUFFIXES}
 
     def child(self, observed: Observed) -> Child | None:
         """Returns the child while it exists. A successor with the same name has another ID."""

@@ -8,7 +8,8 @@ one too. So only an import that resolves shows that Keystone works. `look_up` ha
 resource is gone if its probe is empty, and a proof that is made afterwards resolves within `TRUST`.
 
 An outage could still end between the two. So callers also make a proof first wherever a wrong result would last: before
-a deletion, and before a resync or a lockout records that a resource is gone. After a failed proof, `look_up` does too.
+a resync or a lockout records that a resource is gone, and as `Lookup.prior` when they confirm a deletion. After a
+failed proof, `look_up` does too.
 
 The probe before a creation (`provision.probing`) needs no proof, because the child cannot adopt a foreign resource.
 """
@@ -45,6 +46,7 @@ PROBE = "-probe"
 BY_FILTER = "-search-probe"
 PROOF_AFTER = "-answer-probe"
 PROOF_BEFORE = "-before-probe"
+PROOF_PRIOR = "-prior-probe"
 
 
 def _is_absent(probe: Child) -> bool:
@@ -57,6 +59,7 @@ class Lookup:
 
     probes    the manifests of the imports. The resource is found if any of them finds it
     proof     follows empty probes. Without it the resource is never gone, and an empty probe is repeated
+    prior     a proof that precedes the probes, so that an outage which is under way cannot end right after them
     message   begins the message of `LookupPending`
     is_empty  True for a probe that has finished, and has found nothing that matters to the caller
     expires   the result permits a write, so a probe that is older than `TRUST` is repeated
@@ -64,6 +67,7 @@ class Lookup:
 
     probes: Sequence[Body]
     proof: Body | None = None
+    prior: Body | None = None
     marks: OwnershipMarks
     message: str
     is_empty: Callable[[Child], bool] = _is_absent
@@ -201,7 +205,7 @@ def is_given_up(probe: Child, now: datetime) -> bool:
 
 def _check_objects(lookup: Lookup, observed: Observed) -> LookupPending | None:
     """Handles an import that is foreign, stuck or outdated. Returns None if all imports are usable."""
-    for body in filter(None, (*lookup.probes, lookup.proof)):
+    for body in filter(None, (*lookup.probes, lookup.proof, lookup.prior)):
         live = observed.get(body)
         if live is None:
             continue
@@ -213,7 +217,7 @@ def _check_objects(lookup: Lookup, observed: Observed) -> LookupPending | None:
             # Switch the import to the current credential, because K-ORC could neither resolve nor delete it with the
             # old one.
             return LookupPending(lookup.message, switch)
-        elif body is not lookup.proof and (has_lost_resource(live) or not matches_manifest(live, body)):
+        elif body in lookup.probes and (has_lost_resource(live) or not matches_manifest(live, body)):
             # Recreate the outdated import, because K-ORC never repeats a resolved import, even if its filter changes.
             return LookupPending(lookup.message, (_delete(live),))
     return None
@@ -222,19 +226,35 @@ def _check_objects(lookup: Lookup, observed: Observed) -> LookupPending | None:
 def _create_probes(lookup: Lookup, observed: Observed) -> LookupPending:
     """Creates the missing probes. A proof from an earlier round is deleted first, because it has to be newer."""
     former = observed.get(lookup.proof) if lookup.proof else None
-    if lookup.proof is None or former is None:
-        missing = [write(WriteOperation.CREATE, probe) for probe in lookup.probes if observed.get(probe) is None]
-        return pending_lookup(lookup.message, observed.get(lookup.probes[0]), *missing)
-    outdated = former.spec.get("import") != lookup.proof["spec"]["import"]
-    if former.deleting:
-        return pending_lookup(lookup.message, former)
-    if _is_resolved(former) or outdated:
-        return pending_lookup(lookup.message, former, _delete(former))
-    # Repeat the probes only once the proof shows that the outage is over, so that it cannot end right after them.
-    has_stopped = korc.terminal_error(former) is not None
-    if has_stopped and observed.now - (korc.reported_at(former) or observed.now) >= _RETRY:
-        return pending_lookup(lookup.message, former, force_korc_retry(former, observed.now))
-    return pending_lookup(lookup.message, former)
+    if lookup.proof is not None and former is not None:
+        # Repeat the probes only once the proof shows that the outage is over, so that it cannot end right after them.
+        return _await_proof(lookup, lookup.proof, former, observed) or pending_lookup(
+            lookup.message, former, _delete(former)
+        )
+    missing = [write(WriteOperation.CREATE, probe) for probe in lookup.probes if observed.get(probe) is None]
+    if lookup.prior is not None and missing:
+        prior = observed.get(lookup.prior)
+        if prior is None:
+            return pending_lookup(lookup.message, None, write(WriteOperation.CREATE, lookup.prior))
+        if waiting := _await_proof(lookup, lookup.prior, prior, observed):
+            return waiting
+        # Each round of probes needs its own proof.
+        missing.append(_delete(prior))
+    return pending_lookup(lookup.message, observed.get(lookup.probes[0]), *missing)
+
+
+def _await_proof(lookup: Lookup, proof: Body, live: Child, observed: Observed) -> LookupPending | None:
+    """Returns None once the proof has resolved, however late."""
+    if live.deleting:
+        return pending_lookup(lookup.message, live)
+    if live.spec.get("import") != proof["spec"]["import"]:
+        return pending_lookup(lookup.message, live, _delete(live))
+    if _is_resolved(live):
+        return None
+    has_stopped = korc.terminal_error(live) is not None
+    if has_stopped and observed.now - (korc.reported_at(live) or observed.now) >= _RETRY:
+        return pending_lookup(lookup.message, live, force_korc_retry(live, observed.now))
+    return pending_lookup(lookup.message, live)
 
 
 def _delete(probe: Child) -> Write:

@@ -37,7 +37,7 @@ from activities.api.removal import SWEPT_WITH
 from activities.api.times import parse_rfc3339, rfc3339
 from activities.keystone import adoption, korc
 from activities.keystone.child import switch_credentials_ref
-from activities.keystone.confirmation import ADOPTER, await_record, confirm_gone
+from activities.keystone.confirmation import ADOPTER, SUFFIXES, await_record, confirm_gone
 from activities.keystone.lookup import (
     BY_FILTER,
     PROBE,
@@ -350,7 +350,7 @@ class Revocation:
     @property
     def needed_children(self) -> set[str]:
         """Returns the names of the children that stay until the revocation is over."""
-        helpers = {self.name + suffix for suffix in (PROBE, BY_FILTER, PROOF_AFTER, ADOPTER, PROJECT_SUBSTITUTE)}
+        helpers = {self.name + suffix for suffix in (*SUFFIXES, PROJECT_SUBSTITUTE)}
         helpers |= {self.name + suffix for _, suffix in SUBSTITUTES.values()}
         return helpers | _import_names(self.filter)
 

@@ -237,7 +237,7 @@ class Order:
 
     async def remove(self) -> None:
         await self.delete()
-        for _ in range(10):
+        for _ in range(16):
             if await self.world.find(self.ref) is None:
                 return
             left = await self.tear_down()

@@ -7,6 +7,7 @@ from functools import partial
 
 import pytest
 
+from activities.api.lockout import Lockout, LockoutPhase
 from deploy.local import kube
 from tests import ROOT
 from tests.support.command_line import run
@@ -28,7 +29,9 @@ def impatient_watcher(stage):
 
 
 async def lockouts(stage):
-    return await kube.items(stage.stack, "management", LEASES, selector="c5c3.io/lockout")
+    """Returns the lockouts, except those that have been undone and are about to be deleted."""
+    leases = await kube.items(stage.stack, "management", LEASES, selector="c5c3.io/lockout")
+    return [each for each in map(Lockout.parse, leases) if each.phase is not LockoutPhase.RESTORED]
 
 
 async def test_every_kind_loses_its_access_and_returns_with_the_same_ids_and_data(real_stack, tmp_path):
@@ -53,7 +56,7 @@ async def test_every_kind_loses_its_access_and_returns_with_the_same_ids_and_dat
             assert await tenant.accepted(secrets) == set()
             assert [(await team.project.status())["projectID"], (await team.user.status())["userID"]] == ids
             assert await tenant.database.sql(await tenant.database.delivered(), f"SELECT * FROM {table}") == [(42,)]
-            assert (await tenant.vhost.receive(), await tenant.leases()) == ("kept", [])
+            assert (await tenant.vhost.receive(), await lockouts(real_stack)) == ("kept", [])
 
 
 async def test_later_namespace_on_a_target_cluster_does_not_restore_the_access(real_stack, tmp_path):

@@ -9,7 +9,7 @@ from activities.keystone import confirmation
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.rules import V2_6, V3_PRE
 from tests.support.stories.lockouts import LockedOut
-from tests.support.stories.sample_orders import project, service, user
+from tests.support.stories.sample_orders import assignment, credential, project, service, user
 from tests.support.stories.story import Story, ready
 from tests.support.stories.tenants import story_test
 
@@ -56,6 +56,22 @@ async def test_nothing_is_left_whenever_the_404s_begin(story, place, turns, korc
     await story.keystone_answers()
     await story.turns(40, 5)
     assert (await story.world.find(ref), story.keystone.rows, names(story, "-probe")) == (None, before, [])
+
+
+@pytest.mark.parametrize("place", [user, project, assignment, credential])
+@pytest.mark.parametrize(("start", "length"), [(start, length) for start in (1, 2, 3) for length in (1, 2, 3, 4)])
+@story_test
+async def test_nothing_is_left_whenever_a_short_outage_ends(story, place, start, length):
+    story.holds = lambda: Story.holds(story)
+    ref = await provisioned(story, place)
+    await story.world.delete(ref)
+    await story.turns(start)
+    await story.gateway_answers("404")
+    await story.turns(length)
+    await story.keystone_answers()
+    await story.turns(24, 5)
+    left = [row.maker for row in story.keystone.rows.values() if ref.name in row.maker]
+    assert (await story.world.find(ref), left) == (None, [])
 
 
 @pytest.mark.parametrize("outage", range(1, 7))

@@ -200,6 +200,7 @@ async def test_objects_that_only_resemble_children_are_not_deleted(world: World)
         while await world.find(ref) is not None:
             await world.torn_down(ref)
             await world.answer_proofs()
+            await asyncio.sleep(0)
             for name in (world.project_of(ref), leftover["metadata"]["name"]):
                 live = await world.korc.projects.get(name)
                 if live is not None and "deletionTimestamp" in live["metadata"]:
@@ -315,7 +316,7 @@ async def test_children_of_a_vanished_order_are_deleted_unless_the_order_was_rec
     await retried(world.steps.remove_project, inputs)
     await world.answer_proofs()
     assert world.project_of(ref) in (await retried(world.steps.remove_project, inputs)).remaining[0]
-    await world.korc.projects.let_go(world.project_of(ref))
-    await world.answer_proofs()
-    assert (await retried(world.steps.remove_project, inputs)) == FINISHED
+    async with world.korc.playing(), asyncio.timeout(60):
+        while (await retried(world.steps.remove_project, inputs)) != FINISHED:
+            await world.answer_proofs()
     assert (await world.children(), await world.leases()) == ([], [])

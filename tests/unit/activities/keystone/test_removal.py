@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -24,6 +25,7 @@ from activities.api.removal import RemovalDecision, decide_removal
 from activities.keystone import declared, korc, removal, revocation, role_assignment
 from activities.keystone.child import check_has_finalizer, check_writable, decide_child
 from activities.keystone.declared import DOMAINS
+from activities.keystone.lookup import PROOF_PRIOR
 from tests.support.decisions.objects import (
     CHILDREN,
     ID,
@@ -101,8 +103,12 @@ def record_of(child: Child) -> Child:
 
 
 def confirm(child: Child, *children: Child, **more: Any) -> ChildState:
+    """The state once the proof that precedes a search has resolved, without the writes to that proof."""
     revoking = revocation.Revocation(child.kind, record_of(child), MARKS)
-    return revocation.confirm_revocation(revoking, PLANE, seen(*children, **more))
+    first = revocation.confirm_revocation(revoking, PLANE, seen(*children, **more))
+    prior = [each for each in created(first) if each.metadata.name.endswith(PROOF_PRIOR)]
+    state = revocation.confirm_revocation(revoking, PLANE, seen(*children, *prior, **more))
+    return replace(state, writes=tuple(each for each in state.writes if not each.name.endswith(PROOF_PRIOR)))
 
 
 def test_deleted_import_takes_only_the_orders_own_dependents_along() -> None:

@@ -125,7 +125,7 @@ async def test_removed_roles_replace_the_credential_once_and_only_after_the_grac
     assert await served(story) == (3, {"member"}, None)
 
 
-@pytest.mark.parametrize("turns", [6, 8, 10, 12, 30])
+@pytest.mark.parametrize("turns", [7, 8, 10, 12, 30])
 @story_test
 async def test_named_role_that_is_withdrawn_during_or_after_a_trial_is_reported(story, turns):
     await edit(story, roles=["member"])

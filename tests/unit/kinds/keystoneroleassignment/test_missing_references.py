@@ -27,7 +27,8 @@ async def release_without_revoking(story, ref, turn):
         await turn()
     assert "deletionTimestamp" in (await story.admin.get(KORC_ROLE_ASSIGNMENT, story.plane, name))["metadata"]
     await story.admin.patch(KORC_ROLE_ASSIGNMENT, story.plane, name, {"metadata": {"finalizers": None}})
-    await turn()
+    for _ in range(2):
+        await turn()
     assert f"{name}-search-probe" in children(story, ref)
 
 
