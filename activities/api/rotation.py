@@ -83,6 +83,8 @@ class CredentialStatus(Model):
 
     The status switches to a new credential before that is delivered. Until then, `delivered_expires_at` has the expiry
     of the older credential that is still in the Secret. If that one has leaked or is invalid, it counts as expired.
+
+    `older_delete_at` is the earliest end of a grace period that began before that of the previous credential.
     """
 
     id: str | None = Field(None, alias="credentialID")
@@ -94,6 +96,7 @@ class CredentialStatus(Model):
     previous_id: str | None = Field(None, alias="previousCredentialID")
     previous_generation: int | None = Field(None, alias="previousCredentialGeneration")
     previous_delete_at: Time | None = Field(None, alias="previousCredentialDeleteAt")
+    older_delete_at: Time | None = Field(None, alias="olderCredentialDeleteAt")
     revoked_generation: int | None = None
 
     def live(self) -> LiveCredential:
@@ -131,3 +134,35 @@ def application_credential_of(status: Mapping[str, Any]) -> CredentialStatus:
     # A KeystoneService has these fields below `account`. A KeystoneApplicationCredential has them at the top.
     account = status.get("account") or {}
     return CredentialStatus.model_validate(account.get("applicationCredential") or status)
+
+
+class CredentialDates(Model):
+    """The generation and the dates of an order's credential, as far as its status has them.
+
+    next_rotation  None unless the order is Ready
+    expires        the expiry of the credential in the delivered Secret
+    expiring       that credential is near or past its expiry, and has not been replaced
+    """
+
+    generation: int | None = None
+    last_rotation: datetime | None = None
+    next_rotation: datetime | None = None
+    expires: datetime | None = None
+    expiring: bool = False
+
+
+_CREDENTIAL_FIELDS = {
+    "generation": ("credentialGeneration", "passwordGeneration"),
+    "last_rotation": ("lastRotation", "lastPasswordRotation", "credentialsRefreshedAt"),
+    "next_rotation": ("nextRotation", "nextPasswordRotation"),
+}
+
+
+def credential_of(status: Mapping[str, Any]) -> CredentialDates | None:
+    """Returns the credential's dates. Kinds name them differently, and a KeystoneService has them under `account`."""
+    fields = {**status, **(status.get("account") or {})}
+    if "credentialID" in (fields.get("applicationCredential") or {}):
+        # This KeystoneService uses an application credential, so report its dates instead of the password's.
+        fields = fields["applicationCredential"]
+    values = {key: next(filter(None, map(fields.get, names)), None) for key, names in _CREDENTIAL_FIELDS.items()}
+    return CredentialDates.model_validate(values, by_name=True) if any(values.values()) else None

@@ -2,8 +2,8 @@
 
 Each generation is a child, `credential-v<N>`, and a Secret with its value, `secret-v<N>`. The next generation is made
 beside the live one. Once it works, the status switches and the old generation stays for a grace period. A rotation that
-falls due meanwhile waits, so at most two generations are valid. Everything follows from the status, the children and
-the delivered Secret, so a rotation that was cut off continues.
+falls due meanwhile waits, so normally two generations are valid at most. Everything follows from the status, the
+children and the delivered Secret, so a rotation that was cut off continues.
 
 After a leak, the generations up to `revoked` get no grace period. The status has that number once they have ended.
 

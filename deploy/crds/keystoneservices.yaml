@@ -543,6 +543,12 @@ spec:
                           description: The generation of the previous credential. Set during its grace period.
                           type: integer
                           format: int64
+                        olderCredentialDeleteAt:
+                          description: >-
+                            When the oldest credential is deleted. Set only while a change of roles has left more than
+                            one credential in its grace period.
+                          type: string
+                          format: date-time
                         previousCredentialDeleteAt:
                           description: >-
                             When the grace period expires and the previous credential is deleted. The credential is kept

@@ -16,7 +16,7 @@ from activities.api.removal import RemovalDecision
 from activities.api.times import earliest_future_time, rfc3339
 from activities.api.verdict import WAIT_SECONDS, Verdict
 from activities.keystone import adoption, korc, lookup
-from activities.keystone.logins.generations import ROLES, CredentialTerms, Generations
+from activities.keystone.logins.generations import MOST_VALID, ROLES, CredentialTerms, Generations
 from activities.keystone.messages import delete_credential
 from activities.keystone.revocation import LOGIN, recorded_start, revocations
 
@@ -218,11 +218,10 @@ def ready_decision(
         message += (
             f" The previous credential (generation {generations.previous}) will be deleted at {rfc3339(delete_at)}."
         )
-        if generations.live and generations.is_due:
-            command = f"c5c3-orders rotate --now {generations.terms.order_id}"
-            message += (
-                f" The next rotation waits until then. `{command}` rotates now, and revokes all older credentials."
-            )
+        for generation, end in sorted(generations.older_in_grace.items()):
+            message += f" Generation {generation} will be deleted at {rfc3339(end)}."
+        if generations.live and generations.is_due and generations.desired == generations.live:
+            message += f" {_describe_waiting_rotation(generations)}"
 
     dates = [generations.next_date, _revocation_deadline(generations)]
     if waits_for and generations.live:
@@ -236,6 +235,18 @@ def ready_decision(
         until=earliest_future_time(generations.observed.now, *dates),
     )
     return Decision(verdict=verdict, linger=korc_is_busy(generations.observed))
+
+
+def _describe_waiting_rotation(generations: Generations) -> str:
+    wait = "The next rotation waits until then."
+    if generations.new_roles and not generations.has_room:
+        names = sorted(generations.terms.role_names.get(role, role) for role in generations.new_roles)
+        wait = (
+            f"{MOST_VALID} credentials are valid, which is the limit, so the current one lacks the role"
+            f" {', '.join(map(repr, names))} until the oldest is deleted."
+        )
+    command = f"c5c3-orders rotate --now {generations.terms.order_id}"
+    return f"{wait} `{command}` rotates now, and revokes all older credentials."
 
 
 def ready_message(generations: Generations, login_state: ChildState) -> str:

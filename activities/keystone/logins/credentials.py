@@ -138,6 +138,8 @@ def decide_credentials(
         state = _decide_successor(generations, desired_generation, login_state)
         if state.ready and generations.successor_is_trial:
             state = restriction_imports.record_successful_trial(generations)
+        elif state.ready and (record := generations.record_grace_period()):
+            state = replace(state, writes=(*state.writes, *record))
         elif state.ready:
             # The new credential works, so make it live and start the grace period of the old one.
             generations = generations.with_live_generation(desired_generation, observed.now)

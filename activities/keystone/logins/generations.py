@@ -8,6 +8,9 @@ Keystone keeps a credential's list of roles when its user loses one, and rejects
 deleted. So a credential is replaced when the order of one of its roles is gone, which proves that the role is revoked.
 A role that is only missing in Keystone causes no rotation, because the credential regains it with the next grant.
 
+A new role must not wait for a grace period, so it replaces the credential at once. The status has room for only one
+previous credential, so the one before it keeps the end of its own grace period in an annotation.
+
 A credential that names roles is replaced when its user loses any role, because only Keystone can decide whether the
 others imply them. That must not end a running grace period. The successor is then only a **trial**: its refusal is
 reported, and otherwise it is deleted without a delivery. The rotation follows the grace period.
@@ -24,11 +27,11 @@ from typing import Any, Self
 
 from activities.api.child import Child
 from activities.api.children import read_requested_generation, read_revoked_generation
-from activities.api.decision import Observed, fingerprint
+from activities.api.decision import Observed, Write, annotate, fingerprint, reference_to
 from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
 from activities.api.naming import keystone_name_key
 from activities.api.rotation import CredentialStatus, whole_seconds
-from activities.api.times import rfc3339
+from activities.api.times import earliest_future_time, parse_rfc3339, rfc3339
 from activities.api.verdict import Verdict
 from activities.delivery.overlap import CREDENTIAL, RESTORED, VALUE, OverlappingRotation, RotationTerms
 from activities.keystone import findings, korc
@@ -51,6 +54,12 @@ LEFTOVERS = "c5c3.io/leftovers"
 
 Its value lists the names of those that are known, and may be empty.
 """
+
+GRACE_ENDS = "c5c3.io/grace-ends"
+"""Annotation of a credential: the end of its grace period, if another one may begin before then."""
+
+MOST_VALID = 5
+"""At this number of valid credentials, a new role waits until the oldest one is deleted."""
 
 CHECKED = "checked"
 """Value of `RESTORED` if `after-restore` has looked in Keystone for generations that followed the backup."""
@@ -92,6 +101,7 @@ class CredentialTerms(RotationTerms):
     user_ref          the name of the K-ORC User
     scope             the user's id, the project's id, and any role names. A change replaces the credential at once
     roles             the ids of the user's roles on the project. `Generations` reacts when they change
+    role_names        their names, by id
     missing_roles     the ids of ordered roles that Keystone is known to have lost, each with a digest of that finding
     awaited_roles     the names of ordered roles that are being granted, as `keystone_name_key` returns them
     role_is_pending   another role is about to be granted or revoked, and a rotation for changed roles waits for that
@@ -106,6 +116,7 @@ class CredentialTerms(RotationTerms):
     user_ref: str
     scope: tuple[str, ...]
     roles: frozenset[str] = frozenset()
+    role_names: Mapping[str, str] = field(default_factory=dict)
     missing_roles: Mapping[str, str] = field(default_factory=dict)
     awaited_roles: frozenset[str] = frozenset()
     role_is_pending: bool = False
@@ -208,7 +219,58 @@ class Generations(OverlappingRotation):
         ]
 
     def status_to_report(self) -> CredentialStatus:
-        return super().status_to_report().model_copy(update={"delivered_expires_at": self._expiry_of_older_delivery})
+        status = super().status_to_report()
+        first_end = min(self.older_in_grace.values(), default=None)
+        next_rotation = status.next_rotation
+        if self.in_grace and self.live and self.has_outdated_roles:
+            waits_until = (first_end if self.new_roles else None) or status.previous_delete_at
+            next_rotation = min(filter(None, (next_rotation, waits_until)))
+        changes = {"delivered_expires_at": self._expiry_of_older_delivery, "older_delete_at": first_end}
+        return status.model_copy(update={**changes, "next_rotation": next_rotation})
+
+    @property
+    def older_in_grace(self) -> dict[int, datetime]:
+        """Maps each generation before the previous one whose grace period is still running to the end of that."""
+        latest = self.status.previous_delete_at
+        ends = {
+            generation: min(end, latest)
+            for generation, child in self.credentials.items()
+            if latest
+            and self.revoked < generation < self.previous
+            and (end := parse_rfc3339(child.metadata.annotations.get(GRACE_ENDS, "")))
+            and self.deserves_grace(generation)
+            and not (self.end_reason(generation) or self._is_from_backup(generation))
+        }
+        return {generation: end for generation, end in ends.items() if end > self.observed.now}
+
+    @property
+    def new_roles(self) -> frozenset[str]:
+        """Returns the ids of the roles that the live credential should have, and lacks."""
+        return frozenset() if self.terms.names_roles else self.terms.roles - self.live_roles
+
+    @property
+    def has_room(self) -> bool:
+        """True if one more credential may be valid beside the live one, the previous one and those before it."""
+        return 2 + len(self.older_in_grace) < MOST_VALID
+
+    @property
+    def _must_be_replaced_now(self) -> bool:
+        gains_role = bool(self.new_roles) and not self.terms.role_is_pending and self.in_grace and self.has_room
+        return gains_role or super()._must_be_replaced_now
+
+    def record_grace_period(self) -> tuple[Write, ...]:
+        """Returns the write after which the previous credential keeps its grace period during a switch of roles."""
+        end = self.status.previous_delete_at
+        child = self.credentials.get(self.previous)
+        if not (end and child and self.in_grace and self.has_room and self.live in self.credentials):
+            return ()
+        if child.deleting or GRACE_ENDS in child.metadata.annotations or not (self.new_roles or self._has_other_scope):
+            return ()
+        return (annotate(reference_to(child), GRACE_ENDS, rfc3339(end)),)
+
+    @property
+    def next_date(self) -> datetime | None:
+        return earliest_future_time(self.observed.now, super().next_date, *self.older_in_grace.values())
 
     @property
     def _expiry_of_older_delivery(self) -> datetime | None:
@@ -373,6 +435,7 @@ class Generations(OverlappingRotation):
 
     def kept(self, desired_generation: int) -> set[int]:
         kept = super().kept(desired_generation) - set(self.with_origin(GenerationOrigin.RECREATED))
+        kept.update(self.older_in_grace)
         if desired_generation > self.live:
             # Clients may be using a restored credential, so it stays until K-ORC has looked for it in Keystone.
             kept.update(self.with_origin(GenerationOrigin.UNCHECKED))

@@ -297,6 +297,7 @@ def credential_terms(
         spec_generation=spec.credential_generation,
         paused=bool(inputs.order.paused),
         roles=roles,
+        role_names={each["status"]["roleID"]: each["spec"]["role"] for each in bound_assignments},
         missing_roles=missing_roles,
         awaited_roles=_awaited_roles(assignments),
         role_is_pending=bool(_pending_assignment(assignments)) or any(map(_is_being_revoked, bound_assignments)),

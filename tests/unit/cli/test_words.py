@@ -18,13 +18,14 @@ from rich.console import Console
 from activities.api.kinds import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
 from activities.api.naming import order_from_labels, ownership_labels
 from activities.api.order import OrderRef
+from activities.api.rotation import credential_of
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig
 from tests.support.order_summaries import order, raw
 from tests.support.registry import REGISTRY
 from worker.cli.__main__ import main
-from worker.cli.cluster import kubeconfig, orders, rotations
+from worker.cli.cluster import kubeconfig, orders
 from worker.cli.cluster.clients import CliClients, settings
 from worker.cli.doctor import doctor
 from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
@@ -189,16 +190,16 @@ def test_every_file_in_a_remedy_exists() -> None:
 )
 def test_rotation_times_are_shown_whatever_their_status_fields_are_called(status: Object) -> None:
     out = io.StringIO()
-    found = report.ExplainReport(workflow_id="id", order=order(), credential=rotations.credential_of(status))
+    found = report.ExplainReport(workflow_id="id", order=order(), credential=credential_of(status))
     printing.print_report(Console(file=out, width=200), found)
     assert re.search(r"generation 3, last rotation 2026-01-01T12.* next rotation 2999\S+ \(in \d+d", out.getvalue())
-    assert rotations.credential_of({"projectID": "1"}) is None
+    assert credential_of({"projectID": "1"}) is None
 
 
 def test_explain_shows_a_services_application_credential_instead_of_its_password() -> None:
     live = {"credentialID": "c", "credentialGeneration": 5}
-    found = rotations.credential_of({"account": {"passwordGeneration": 1, "applicationCredential": live}})
-    assert found == rotations.credential_of(live)
+    found = credential_of({"account": {"passwordGeneration": 1, "applicationCredential": live}})
+    assert found == credential_of(live)
 
 
 def test_ownership_labels_are_parsed_back_into_their_order() -> None:

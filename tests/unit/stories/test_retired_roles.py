@@ -325,3 +325,34 @@ async def test_unanswered_lookup_does_not_block_a_revocation(story):
     await rotate_now(story, ref)
     await story.turns(20)
     assert leaked not in story.credentials()
+
+
+@story_test
+async def test_each_new_role_reaches_the_credential_at_once_until_five_are_valid(story):
+    roles = [f"extra-{number}" for number in range(5)]
+    for name in roles:
+        story.keystone.add("Role", name, maker=INSTALLATION)
+    await story.edit_plane(namespaceAssignments=[{"namespace": story.tenant, "allowedRoles": ["member", *roles]}])
+    ref, story.user = await holder(story, "credential")
+    loaded = []
+    for name in roles:
+        loaded.append(await story.auth(ref))
+        await story.add(ROLE, name, role=name)
+        await story.turns(16)
+        await story.turns(1, 3600)
+    assert [len(story.keystone.token_for(auth).roles) for auth in loaded] == [1, 2, 3, 4, 5]
+    assert "lacks the role 'extra-4' until the oldest is deleted" in await story.messages(ref)
+    status = (await story.world.live(ref))["status"]
+    assert status["nextRotation"] == status["olderCredentialDeleteAt"] < status["previousCredentialDeleteAt"]
+
+    await story.turns(1, DAY - 5.5 * 3600)
+    await story.turns(10)
+    assert story.keystone.token_for(loaded[0])
+    await story.turns(1, 3600)
+    await story.turns(16)
+    assert (await logs_in(story, ref)).roles == {"member", *roles}
+    assert [auth["application_credential_id"] in story.keystone.rows for auth in loaded] == [False, *[True] * 4]
+
+    await rotate_now(story, ref)
+    await story.turns(24)
+    assert len(story.credentials()) == 1

@@ -5,46 +5,12 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from activities.api.meta import Model
 from activities.api.requests import ROTATE, ROTATE_NOW
-from activities.clients.kube.cluster import Object
 from worker.cli.cluster.orders import Order, format_time_with_distance
 
 if TYPE_CHECKING:
     from activities.api.declaration import OrderKind
     from activities.delivery.expiry import Expiry
-
-
-class CredentialDates(Model):
-    """The generation and the dates of an order's credential, as far as its status has them.
-
-    next_rotation  None unless the order is Ready
-    expires        the expiry of the credential in the delivered Secret
-    expiring       that credential is near or past its expiry, and has not been replaced
-    """
-
-    generation: int | None = None
-    last_rotation: datetime | None = None
-    next_rotation: datetime | None = None
-    expires: datetime | None = None
-    expiring: bool = False
-
-
-_CREDENTIAL_FIELDS = {
-    "generation": ("credentialGeneration", "passwordGeneration"),
-    "last_rotation": ("lastRotation", "lastPasswordRotation", "credentialsRefreshedAt"),
-    "next_rotation": ("nextRotation", "nextPasswordRotation"),
-}
-
-
-def credential_of(status: Object) -> CredentialDates | None:
-    """Returns the credential's dates. Kinds name them differently, and a KeystoneService has them under `account`."""
-    fields = {**status, **(status.get("account") or {})}
-    if "credentialID" in (fields.get("applicationCredential") or {}):
-        # This KeystoneService uses an application credential, so report its dates instead of the password's.
-        fields = fields["applicationCredential"]
-    values = {key: next(filter(None, map(fields.get, names)), None) for key, names in _CREDENTIAL_FIELDS.items()}
-    return CredentialDates.model_validate(values, by_name=True) if any(values.values()) else None
 
 
 def has_ever_requested_rotation(order: Order) -> bool:
