@@ -68,6 +68,7 @@ class ConditionType:
     applies             False if an order with this spec does not have the condition
     on_request          set if the ControlPlane decides that, instead of the spec
     affects_credential  False if the delivered credential works even while the condition is False
+    is_read_at_resync   its step reads the external system at a resync, so it then runs even for a Ready order
     """
 
     type: str
@@ -79,6 +80,7 @@ class ConditionType:
     applies: Callable[[Spec], bool] = _always_applies
     on_request: OnRequest | None = None
     affects_credential: bool = True
+    is_read_at_resync: bool = False
 
 
 @dataclass(frozen=True)

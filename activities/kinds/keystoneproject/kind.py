@@ -17,6 +17,7 @@ QUOTAS_READY = ConditionType(
     reasons.QUOTAS_READY,
     metric="KeystoneProjectQuotas",
     error=reasons.QUOTAS_ERROR,
+    is_read_at_resync=True,
     on_request=OnRequest(requested_quotas, quotas.WAITING, quotas.FIELD),
 )
 

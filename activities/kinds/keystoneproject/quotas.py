@@ -1,7 +1,7 @@
 """Decides which quotas to send to Nova, Cinder and Neutron, what to record, and what `QuotasReady` reports.
 
 An annotation on the order's K-ORC Project records each value that a service has confirmed. Only values that differ from
-this record are sent, so an administrator's manual change stays until that key is edited in the ControlPlane.
+this record are sent. A resync first corrects the record with the limits that the services report.
 
 A key leaves the record before its new value is sent. Otherwise, a request whose response is lost, followed by a revert
 of the edit, would leave the new value in the service and the old one in the record.
@@ -12,7 +12,7 @@ is sent alone, after the others.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
@@ -25,7 +25,7 @@ from activities.api.decision import Decision, Observed, Write, patch, reference_
 from activities.api.meta import Model
 from activities.api.order import OrderRef
 from activities.api.payloads import StepInput
-from activities.api.plane_spec import SERVICE_NAMES, QuotaValues, describe_quotas
+from activities.api.plane_spec import SERVICE_NAMES, QuotaUsage, QuotaValues, describe_quotas
 from activities.api.poll_intervals import FIRST_PAUSE
 from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
 from activities.keystone import adoption, ids, projects
@@ -37,6 +37,7 @@ FIELD = "quotas"
 """The status field that mirrors the record. It is never read, because a target cluster's owner can write it."""
 WAITING = not_ready(reasons.QUOTAS_READY, reasons.WAITING, "The quotas are set once ProjectReady is True.")
 
+_MOST_ERRORS = 3
 _PRECEDENCE = (reasons.ENDPOINT_MISSING, reasons.QUOTAS_REFUSED, reasons.QUOTAS_IGNORED, reasons.QUOTAS_ERROR)
 
 
@@ -57,6 +58,8 @@ class _Record(Model):
     project_id: str = Field(alias="projectID")
     quotas: QuotaValues
     failure: _Failure | None = None
+    overridden: QuotaValues | None = None
+    """The limits that a resync has found and left, because another order has other quotas for the project."""
 
 
 @dataclass(frozen=True)
@@ -127,11 +130,13 @@ def decide_without_quotas(ref: OrderRef, children: ChildManifests, verdict: Verd
     return Decision(verdict=verdict, writes=_record_writes(project, {}, None))
 
 
-def _record_writes(project: Child, confirmed: QuotaValues, failure: _Failure | None) -> tuple[Write, ...]:
+def _record_writes(
+    project: Child, confirmed: QuotaValues, failure: _Failure | None, overridden: QuotaValues | None = None
+) -> tuple[Write, ...]:
     """Returns the write, if any, after which the Project has exactly this record."""
     text = None
     if confirmed or failure:
-        record = _Record(project_id=project.status.id, quotas=confirmed, failure=failure)
+        record = _Record(project_id=project.status.id, quotas=confirmed, failure=failure, overridden=overridden)
         text = record.model_dump_json(by_alias=True, exclude_none=True)
     if project.metadata.annotations.get(RECORD) == text:
         return ()
@@ -139,11 +144,7 @@ def _record_writes(project: Child, confirmed: QuotaValues, failure: _Failure | N
 
 
 class QuotaPlan:
-    """Compares the wanted quotas with the record that a Project had when the step began.
-
-    unconfirmed  the wanted values that differ from the record
-    urls         the URL of each service that has such values, unless the ControlPlane lacks it
-    """
+    """Compares the wanted quotas with the record that a Project had when the step began."""
 
     def __init__(self, inputs: StepInput, children: ChildManifests, project: Child, now: datetime) -> None:
         self._inputs = inputs
@@ -152,9 +153,44 @@ class QuotaPlan:
         self._wanted = desired_quotas(inputs.ref, children, project)
         self._record = _read_record(project)
         self.project_id = project.status.id
-        self.unconfirmed = _differing_quotas(self._wanted, self._record.quotas)
-        endpoints = children.plane.spec.quota_endpoints.by_service
-        self.urls = {service: url for service, url in endpoints.items() if service in self.unconfirmed}
+
+    @property
+    def unconfirmed(self) -> QuotaValues:
+        """The wanted values that differ from the record."""
+        return _differing_quotas(self._wanted, self._record.quotas)
+
+    @property
+    def all_urls(self) -> dict[str, str]:
+        """The URL of each service with wanted values, unless the ControlPlane lacks it."""
+        endpoints = self._children.plane.spec.quota_endpoints.by_service
+        return {service: url for service, url in endpoints.items() if service in self._wanted}
+
+    @property
+    def urls(self) -> dict[str, str]:
+        """The URLs of the services with unconfirmed values."""
+        return {service: url for service, url in self.all_urls.items() if service in self.unconfirmed}
+
+    def differences(self, reported: Mapping[str, Mapping[str, QuotaUsage] | str]) -> QuotaValues:
+        """Returns the reported limits of the wanted keys that differ from the record. An error reports nothing."""
+        limits = {
+            service: {key: quota.limit for key, quota in quotas.items() if key in self._wanted[service]}
+            for service, quotas in reported.items()
+            if not isinstance(quotas, str)
+        }
+        return _differing_quotas(limits, self._record.quotas)
+
+    def correct_record(self, differences: QuotaValues, sharing: Iterable[Child]) -> None:
+        """Records what the services have reported, so that the wanted values are sent again.
+
+        sharing  the Projects of other orders with the same ID. If one has another value for a key, nothing is sent,
+                 because the two orders would overwrite each other at every resync
+        """
+        theirs = (_read_record(project).quotas for project in sharing)
+        if any(_has_conflict(quotas, self._wanted) for quotas in theirs):
+            self._record = self._record.model_copy(update={"overridden": differences})
+        else:
+            quotas = _merged(self._record.quotas, differences)
+            self._record = self._record.model_copy(update={"quotas": quotas, "overridden": None})
 
     def requests(self, service: str) -> list[dict[str, int]]:
         """Returns the limits of each request to this service, in order."""
@@ -183,8 +219,14 @@ class QuotaPlan:
         confirmed = self._confirmed_quotas(responses)
         failed = _differing_quotas(self._wanted, confirmed)
         failure = None
+        overridden = None if responses or failed else self._overridden
         if not failed:
             message = f"The project's quotas were set to {describe_quotas(self._wanted)}."
+            if overridden:
+                message += (
+                    f" It now has {describe_quotas(overridden)}, which is not corrected, because another namespace"
+                    " assignment has other quotas for the same project."
+                )
             verdict = Verdict(type=reasons.QUOTAS_READY, status=True, reason=reasons.QUOTAS_SET, message=message)
         elif responses:
             failure = self._next_failure(failed, responses)
@@ -196,8 +238,17 @@ class QuotaPlan:
             failure = self._record.failure
             reason, message = self._summarize_problems(failed, responses)
             verdict = not_ready(reasons.QUOTAS_READY, reason, message, REFRESH_SECONDS)
-        writes = _record_writes(project, confirmed, failure)
-        return Decision(verdict=verdict, writes=writes, fields={FIELD: confirmed or None})
+        writes = _record_writes(project, confirmed, failure, overridden)
+        return Decision(verdict=verdict, writes=writes, fields={FIELD: _merged(confirmed, overridden or {}) or None})
+
+    @property
+    def _overridden(self) -> QuotaValues | None:
+        found = (self._record.overridden or {}).items()
+        wanted = {
+            service: {key: limits[key] for key in limits if key in self._wanted.get(service, ())}
+            for service, limits in found
+        }
+        return _differing_quotas(wanted, self._wanted) or None
 
     def _confirmed_quotas(self, responses: Responses) -> QuotaValues:
         """Returns the values that the services are known to have, for the keys that are still wanted."""
@@ -208,6 +259,8 @@ class QuotaPlan:
                 response = responses.get(service, {}).get(key, _NOT_SENT)
                 if value in (recorded.get(key), response.limits.get(key)):
                     confirmed.setdefault(service, {})[key] = value
+                elif response.refused and key in response.limits:
+                    confirmed.setdefault(service, {})[key] = response.limits[key]
                 elif key in recorded and not response.may_have_written:
                     confirmed.setdefault(service, {})[key] = recorded[key]
         return confirmed
@@ -235,7 +288,12 @@ class QuotaPlan:
             for key, value in sorted(limits.items()):
                 response = responses.get(service, {}).get(key, _NOT_SENT)
                 by_error.setdefault((response.error, response.refused), {})[key] = value
-            for (error, refused), affected in by_error.items():
+            groups = list(by_error.items())
+            if len(groups) > _MOST_ERRORS:
+                # Quote only the first errors, because a service has another one for each key that it rejects.
+                rest = {key: value for _, affected in groups[_MOST_ERRORS - 1 :] for key, value in affected.items()}
+                groups[_MOST_ERRORS - 1 :] = [(("the errors are not shown", groups[-1][0][1]), rest)]
+            for (error, refused), affected in groups:
                 problems.append(self._problem(service, affected, error, refused=refused))
         problems.sort(key=lambda problem: _PRECEDENCE.index(problem.reason))
         return _Problem(problems[0].reason, " ".join(problem.message for problem in problems))
@@ -290,3 +348,14 @@ def _differing_quotas(wanted: QuotaValues, others: QuotaValues) -> QuotaValues:
             if others.get(service, {}).get(key) != value:
                 differing.setdefault(service, {})[key] = value
     return differing
+
+
+def _has_conflict(first: QuotaValues, second: QuotaValues) -> bool:
+    """True if the two have different values for the same key."""
+    return any(
+        key in second.get(service, ()) for service, limits in _differing_quotas(first, second).items() for key in limits
+    )
+
+
+def _merged(quotas: QuotaValues, overrides: QuotaValues) -> QuotaValues:
+    return {service: quotas.get(service, {}) | overrides.get(service, {}) for service in quotas | overrides}

@@ -6,11 +6,13 @@ import logging
 import time
 from collections import deque
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
+from activities.api.child import Child
 from activities.api.concurrency import run_concurrently
-from activities.api.decision import Decision, Observed
+from activities.api.decision import Decision, Observed, parse_child
 from activities.api.kinds import KORC_DOMAIN, KORC_PROJECT, SECRET
 from activities.api.naming import CLAIMS
 from activities.api.payloads import StepInput
@@ -69,15 +71,34 @@ async def _prepare_import(ctx: StepContext, projection: Projection) -> None:
 @step(kind.KIND, kind.QUOTAS_READY, "set quotas for {order}")
 async def set_quotas(ctx: StepContext) -> Decision:
     """Sends the quotas that no service has confirmed yet, and records the confirmed ones on the K-ORC Project."""
-    deadline = time.monotonic() + OPENSTACK_SECONDS
     async with await ctx.projection() as projection:
         await projection.get(ctx.children.child(KORC_PROJECT, manifests.PROJECT))
         project = quotas.provisioned_project(ctx.inputs, ctx.children, projection.observed)
         if project is None:
             return Decision(verdict=quotas.WAITING)
         plan = quotas.QuotaPlan(ctx.inputs, ctx.children, project, projection.observed.now)
+        if ctx.inputs.resync and not ctx.read_only and plan.all_urls:
+            await _read_back(ctx, plan, project)
+        deadline = time.monotonic() + OPENSTACK_SECONDS
         responses = await _send_quotas(ctx, projection, plan, deadline) if plan.urls else {}
         return await projection.drive(partial(plan.decide, responses))
+
+
+async def _read_back(ctx: StepContext, plan: quotas.QuotaPlan, project: Child) -> None:
+    """Corrects the plan with the limits that the services have now. A service that cannot be read changes nothing."""
+    await ctx.writer.check()
+    reported = await read_quotas(ctx, plan.project_id, plan.all_urls, time.monotonic() + OPENSTACK_SECONDS * 0.6)
+    for service, error in reported.items():
+        if isinstance(error, str):
+            _log.warning("quotas were not checked: %s", error, extra={**ctx.log, "service": service})
+    sharing = []
+    if differences := plan.differences(reported):
+        _log.info("quotas differ from the record", extra={**ctx.log, "quotas": differences})
+        labels = dict.fromkeys(key for key in ctx.marks.labels if key.endswith("-name"))
+        async for page in ctx.management.pages(KORC_PROJECT, labels=labels):
+            same = (each for each in page["items"] if each.get("status", {}).get("id") == plan.project_id)
+            sharing += [parse_child(KORC_PROJECT, each) for each in same]
+    plan.correct_record(differences, (other for other in sharing if other.metadata.uid != project.metadata.uid))
 
 
 def _has_platform_rules(inputs: StepInput) -> bool:
@@ -139,11 +160,37 @@ async def _send_to(
         if response.may_blame_a_key and len(limits) > 1:
             pending.extendleft({key: limits[key]} for key in sorted(limits, reverse=True))
             continue
+        if response.may_blame_a_key and service == "volume":
+            response = await _lower_to_usage(ctx, session, plan, limits, response, deadline)
         responses |= dict.fromkeys(limits, response)
         if response.error and not response.may_blame_a_key:
             # The service is failing, or the time is up, so the remaining keys wait for the next attempt.
             return responses | {key: replace(response, sent=False) for skipped in pending for key in skipped}
     return responses
+
+
+async def _lower_to_usage(
+    ctx: StepContext,
+    session: AdminSession,
+    plan: quotas.QuotaPlan,
+    limits: Mapping[str, int],
+    refusal: quotas.Response,
+    deadline: float,
+) -> quotas.Response:
+    """Cinder rejects a limit below the usage, so the usage becomes the limit instead, unless that would raise it."""
+    ((key, wanted),) = limits.items()
+    target = ("volume", plan.urls["volume"], plan.project_id)
+    with suppress(OpenStackError):
+        quota = (await ctx.openstack.read_quotas(session, *target, deadline)).get(key)
+        if quota is None or not 0 <= wanted < quota.used:
+            return refusal
+        limit = quota.limit
+        if not 0 <= limit <= quota.used:
+            reported = await ctx.writer.set_quotas(ctx.openstack, session, *target, {key: quota.used}, deadline)
+            limit = quota.used if reported.get(key) == quota.used else limit
+        error = f"{refusal.error}. The limit is {limit} for now, and follows the usage down"
+        return replace(refusal, error=error, limits={key: limit})
+    return refusal
 
 
 async def read_quotas(

@@ -73,7 +73,7 @@ async def test_ordinary_overridden_and_existing_projects_each_read_their_own_lim
 
         large_id = (await large.project.status())["projectID"]
         await site.shell.run(f"openstack --os-cloud admin quota set --cores 1 {large_id}")
-        await follow(site, commands_under(PAGE, "Send the quotas again")[0])
+        await follow(site, commands_under(PAGE, "Correct manual changes")[0])
         await until(partial(cloud.limits, large, "compute"), lambda limits: limits["cores"] == 400)
 
         remove_override, _ = commands_under(PAGE, "Increase, lower or remove a quota")[0].splitlines()

@@ -6,6 +6,7 @@ Each test has its own ControlPlane, which assigns team-a and has a Ready team th
 from __future__ import annotations
 
 import asyncio
+import json
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
 
@@ -13,6 +14,7 @@ import pytest
 from aiohttp import web
 
 from deploy.local import kube
+from tests.support.command_line import run
 from tests.support.stack import leaks
 from tests.support.stack.api_servers import needs_linux
 from tests.support.stack.failed_logins import failures
@@ -52,7 +54,7 @@ async def test_new_team_reads_its_quotas_and_each_service_enforces_them(cloud, s
         assert "quotas: compute.cores=7" in await site.shell.run(f"c5c3-orders explain {tenant.project.workflow_id}")
 
 
-async def test_edit_reaches_only_the_created_projects_of_its_entry_and_keeps_a_manual_change(cloud, site):
+async def test_edit_reaches_only_the_created_projects_of_its_entry_and_a_resync_corrects_a_manual_change(cloud, site):
     stage, own = site.stage, site.tenant
     async with site.team("team-b") as neighbor, site.team() as guest:
         existing = await stage.keystone.create("projects", name=guest.name, domain_id="default")
@@ -67,13 +69,25 @@ async def test_edit_reaches_only_the_created_projects_of_its_entry_and_keeps_a_m
             assert [verdict["type"] for verdict in (await other.project.resync())["verdicts"]] == ["ProjectReady"]
             assert (await cloud.limits(other, "compute"))["cores"] == 20
 
-        await site.shell.run(f"openstack --os-cloud admin quota set --cores 99 {project}")
+        await site.shell.run(f"openstack --os-cloud admin quota set --cores 99 --instances 3 {project}")
         async with stage.without("worker", "watcher"):
             await own.project.handle.terminate()
         await assign(site, "compute.ram=1024")
         await own.project.ready_with(quotas={"compute": {"cores": 7, "ram": 1024}})
+        audited = json.loads((await run(stage.stack, "audit", "--plane", site.key, "-o", "json")).out)
+        (finding,) = [each for each in audited["findings"] if "quotas" in each["text"]]
+        await site.shell.run(finding["remedy"].partition("run: ")[2])
+        await own.project.ready_with(quotas={"compute": {"cores": 99, "ram": 1024}})
+        await site.shell.run(f"c5c3-orders plane unassign {site.key} team-a --for-project {own.name}")
+        await own.project.ready_with(quotas={"compute": {"cores": 7, "ram": 1024}})
+
+        await site.shell.run(f"openstack --os-cloud admin quota set --cores 99 {project}")
         await own.project.resync()
-        assert (await cloud.limits(own, "compute")).items() >= {"cores": 99, "ram": 1024}.items()
+        assert (await cloud.limits(own, "compute")).items() >= {"cores": 7, "ram": 1024, "instances": 3}.items()
+        sent = cloud.quota_updates()
+        await own.project.resync()
+        assert cloud.quota_updates() == sent
+        await site.shell.run(f"openstack --os-cloud admin quota set --cores 99 {project}")
 
         await site.shell.run(f"c5c3-orders plane unassign {site.key} team-a --quota compute.cores --quota compute.ram")
         await own.project.ready_with(quotas=None)
@@ -114,9 +128,9 @@ async def test_limit_below_the_usage_takes_effect_and_in_cinder_once_the_usage_d
     await assign(site, *(f"{key}=0" for key in keys), "volume.snapshots=3")
     message = (await tenant.project.reads("QuotasReady", "QuotasRefused"))["message"]
     assert message.startswith("Cinder rejected volume.volumes=0: ")
-    lowered = {"compute": {"server_groups": 0}, "volume": {"snapshots": 3, "volumes": 5}, "network": {"network": 0}}
+    lowered = {"compute": {"server_groups": 0}, "volume": {"snapshots": 3, "volumes": 1}, "network": {"network": 0}}
     assert (await tenant.project.status())["quotas"] == lowered
-    assert [await cloud.create(tenant, service) for service in ("compute", "network")] == [403, 409]
+    assert [await cloud.create(tenant, service) for service in SERVICES] == [403, 413, 409]
     assert len((await cloud.request(tenant, "compute", "GET", "/os-server-groups"))[1]["server_groups"]) == 1
     assert len((await cloud.request(tenant, "network", "GET", "/v2.0/networks"))[1]["networks"]) == 1
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import starmap
@@ -20,7 +21,7 @@ from activities.clients.kube.clusters import Clusters
 from activities.keystone.findings import reports_finding
 from activities.keystone.logins import login
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
-from worker.cli.audit import compare, connections, keystone, openbao
+from worker.cli.audit import compare, connections, keystone, openbao, quotas
 from worker.cli.audit.inventory import (
     AuditFinding,
     AuditReport,
@@ -344,12 +345,16 @@ class _Audit:
         if record is not None:
             plane = probed_login.with_verified_credential(plane, record)
 
-        if self.cloud is not None:
-            state = await asyncio.to_thread(keystone.read, self.cloud, to_read, plane.keystone_id)
-        else:
-            async with stored_credential.korc_admin_cloud(management, plane) as korcs:
-                state = await asyncio.to_thread(keystone.read, korcs, to_read, plane.keystone_id)
-        result = ComparisonResult.of(compare.findings(plane, inventory, state, self.shared_types))
+        async with (
+            nullcontext(self.cloud) if self.cloud else stored_credential.korc_admin_cloud(management, plane) as cloud
+        ):
+            state = await asyncio.to_thread(keystone.read, cloud, to_read, plane.keystone_id)
+            result = ComparisonResult.of(compare.findings(plane, inventory, state, self.shared_types))
+            managed = quotas.managed_projects(plane, inventory)
+            if managed := [each for each in managed if suspects is None or each.owned.ref.workflow_id in suspects]:
+                of_quotas = await asyncio.to_thread(quotas.audit_quotas, cloud, plane, managed)
+                result.findings += of_quotas.findings
+                state.skipped += of_quotas.skipped
         return replace(result, errors=state.errors, skipped=state.skipped)
 
 

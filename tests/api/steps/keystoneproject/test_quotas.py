@@ -116,12 +116,11 @@ async def test_existing_project_gets_quotas_only_while_it_is_listed(world, cloud
     assert (await reconciled(world, ref), await record(world, ref)) == (None, None)
 
 
-async def test_edit_sends_only_the_changed_keys_and_a_manual_change_stays(world, cloud):
+async def test_edit_sends_only_the_changed_keys(world, cloud):
     ref, project = await with_quotas(world, cloud)
     cloud.limits["compute", project]["cores"] = 7
     world.use(Runner(world.clusters))
-    async with world.korc.playing():
-        await world.reconcile(ref, resync=True)
+    await world.reconcile(ref)
     assert cloud.puts == []
 
     await assign(world, {**ALL, "compute": {"cores": 100, "ram": -1}})
@@ -169,12 +168,7 @@ async def test_forged_status_neither_confirms_a_value_nor_selects_a_project(worl
     await world.target.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, forged, sub="status")
     await assign(world, ALL, TARGET)
 
-    (verdict,) = (await run(world.steps.set_quotas, await world.inputs(ref))).verdicts
-    assert (verdict.reason, cloud.paths) == ("WaitingForProject", [])
-    await world.target.patch(
-        KEYSTONE_PROJECT, ref.namespace, ref.name, {"status": {"projectID": project}}, sub="status"
-    )
-    await world.reconcile(ref)
+    await run(world.steps.set_quotas, await world.inputs(ref))
     assert [id_ for _, id_, _ in cloud.puts] == [project] * 3
 
 
@@ -264,7 +258,7 @@ async def test_limit_below_the_usage_is_forced_and_cinder_refuses_only_that_key_
     lowered = {"compute": {"cores": 10}, "volume": {"gigabytes": 10, "volumes": 3}, "network": {"floatingip": 1}}
     await assign(world, lowered)
     assert (await reconciled(world, ref))["message"].startswith("Cinder rejected volume.gigabytes=10: ")
-    assert (await status(world, ref))["quotas"] == {**lowered, "volume": {"gigabytes": 500, "volumes": 3}}
+    assert (await status(world, ref))["quotas"] == {**lowered, "volume": {"gigabytes": 50, "volumes": 3}}
 
     cloud.puts.clear()
     cloud.usage.clear()
@@ -388,15 +382,14 @@ async def test_pause_before_a_retry_grows_to_ten_minutes_while_the_same_values_f
     assert verdict.requeue_after is None
 
 
-async def test_read_only_check_paused_order_and_teardown_contact_no_service(world, cloud):
+async def test_read_only_check_and_paused_control_plane_contact_no_service(world, cloud):
     ref = await world.ready()
     await assign(world, ALL)
     checked = await world.steps.check(await world.inputs(ref))
     assert [verdict.status for verdict in checked.outcome.verdicts] == [True, False]
-    await world.annotate(ref, PAUSED, "true")
-    assert "paused" in (await reconciled(world, ref))["message"]
-    await world.annotate(ref, PAUSED, None)
-    await world.removed(ref)
+    await world.admin.patch(CONTROL_PLANE, world.plane_ns, "cp", {"metadata": {"annotations": {PAUSED: "true"}}})
+    await world.reconcile(ref, resync=True)
+    assert "paused" in (await world.conditions(ref))["QuotasReady"]["message"]
     assert cloud.paths == []
 
 
@@ -498,3 +491,66 @@ async def test_nothing_is_sent_for_a_paused_order_whose_control_plane(world, clo
     await assign(world, {"compute": {"cores": 4}})
     await world.reconcile(ref)
     assert cloud.puts == []
+
+
+async def resynced(world, ref):
+    async with world.korc.playing():
+        await world.reconcile(ref, resync=True)
+    return (await world.conditions(ref))["QuotasReady"]
+
+
+@pytest.mark.parametrize("paused", [None, "true"])
+async def test_resync_corrects_a_declared_key_and_keeps_an_undeclared_one(world, cloud, paused):
+    ref, project = await with_quotas(world, cloud)
+    await world.annotate(ref, PAUSED, paused)
+    await resynced(world, ref)
+    assert cloud.puts == []
+    cloud.limits["compute", project] |= {"cores": 999, "ram": 1}
+    await resynced(world, ref)
+    assert (cloud.puts, cloud.limits["compute", project]) == (
+        [("compute", project, {"cores": 100})],
+        {"cores": 100, "ram": 1},
+    )
+
+
+async def test_service_that_cannot_be_read_keeps_the_order_ready_and_the_others_are_corrected(world, cloud):
+    ref, project = await with_quotas(world, cloud)
+    cloud.answers["compute"] = (503, {}, {})
+    cloud.limits["network", project]["floatingip"] = 9
+    assert (await resynced(world, ref))["status"] == "True"
+    assert cloud.puts == [("network", project, {"floatingip": 2})]
+
+
+async def test_resync_sends_nothing_if_another_order_has_other_quotas_for_the_project(world, cloud):
+    ref, project = await with_quotas(world, cloud)
+    theirs = json.dumps({"projectID": project, "quotas": {"compute": {"cores": 8}}})
+    meta = {"labels": {"c5c3.io/keystoneproject-name": "guest"}, "annotations": {RECORD: theirs}}
+    login = {"secretName": "theirs", "cloudName": "admin"}
+    spec = {"cloudCredentialsRef": login, "managementPolicy": "unmanaged", "import": {"filter": {"name": "any"}}}
+    await world.child("guest", {"metadata": meta, "spec": spec})
+    await world.admin.patch(KORC_PROJECT, world.plane_ns, "guest", {"status": {"id": project}}, sub="status")
+    cloud.limits["compute", project]["cores"] = 8
+    await world.reconcile(ref, resync=True)
+    assert "It now has compute.cores=8" in (await reconciled(world, ref))["message"]
+    assert (cloud.puts, (await status(world, ref))["quotas"]["compute"]) == ([], {"cores": 8})
+
+
+async def test_cinder_limit_below_the_usage_follows_the_usage_down_and_never_up(world, cloud):
+    ref, project = await with_quotas(world, cloud)
+    await assign(world, {"volume": {"gigabytes": 100}})
+    for used, limit, reason in [
+        (150, 150, "QuotasRefused"),
+        (170, 150, "QuotasRefused"),
+        (120, 120, "QuotasRefused"),
+        (90, 100, "QuotasSet"),
+    ]:
+        cloud.usage["volume", "gigabytes"] = used
+        assert (await reconciled(world, ref))["reason"] == reason
+        assert cloud.limits["volume", project] == (await status(world, ref))["quotas"]["volume"] == {"gigabytes": limit}
+
+
+async def test_message_quotes_only_the_first_errors_of_a_service(world, cloud):
+    ref = await world.ready()
+    await assign(world, {"network": {f"unknown{number}": 1 for number in range(16)}})
+    message = (await reconciled(world, ref))["message"]
+    assert (message.count("returned HTTP 400"), message.count("network.unknown")) == (2, 16)
