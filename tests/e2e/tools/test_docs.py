@@ -52,7 +52,7 @@ PAGES = [page for page in pages() if steps(page) and page not in RUN_BY_OTHER_TE
 ALSO_PRINTED = {
     HOW_TO / "planes.md": (
         "maps: assigned, with the roles member,reader warning: there is no namespace maps yet",
-        "maps: now has the roles member,reader and the groups 'developers'",
+        "maps: now has the groups 'developers'; the rest is unchanged",
         "maps: unassigned; it had the roles member,reader and the groups 'developers'",
         "Orders that are no longer allowed are frozen",
         "Their credentials expire",

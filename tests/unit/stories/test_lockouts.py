@@ -420,3 +420,13 @@ async def test_suggested_undo_reaches_the_same_cluster(story, capsys):
     with given_options("--context=prod eu"):
         await command(story)
     assert capsys.readouterr().out.endswith("c5c3-orders '--context=prod eu' revoke team-a --undo\n")
+
+
+@story_test
+async def test_doctor_accepts_the_revocation_of_a_namespace_that_is_no_longer_assigned(story):
+    await revoked(story)
+    (check,) = await doctor.check_lockouts(story.admin)
+    assert "--undo" in check.remedy
+    await story.edit_plane(namespaceAssignments=[], korc={"serviceRegistrations": None})
+    (check,) = await doctor.check_lockouts(story.admin)
+    assert (check.state.value, check.remedy) == ("ok", "")

@@ -25,6 +25,7 @@ _SYNONYMS = {
 """Other words for a key, such as the options of `openstack quota set`, in the form that `_stem` returns."""
 _PER_VOLUME_TYPE = re.compile("(volume|gigabyte|snapshot)(s_|s?[-_])(.+)", re.IGNORECASE | re.DOTALL)
 _SIMILARITY = 0.8
+_OF_OCTAVIA = ("loadbalancer", "listener", "pool", "member", "healthmonitor", "l7policy", "l7policie", "l7rule")
 
 
 def with_correct_case(service: str, key: str) -> str:
@@ -41,6 +42,11 @@ def is_per_volume_type(service: str, key: str) -> bool:
     """True for a key such as `gigabytes_ssd`, in any case."""
     match = _PER_VOLUME_TYPE.fullmatch(key)
     return service == "volume" and match is not None and match[2].lower() == "s_"
+
+
+def belongs_to_octavia(service: str, key: str) -> bool:
+    """True for a load balancer's key. `openstack quota show` can list those with Neutron's, which rejects them."""
+    return service == "network" and _stem(key) in _OF_OCTAVIA
 
 
 def correction(service: str, key: str) -> str:

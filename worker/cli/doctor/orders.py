@@ -10,7 +10,7 @@ from os_service_types import ServiceTypes
 
 from activities.api.child import Child
 from activities.api.conditions import PAUSED, READY
-from activities.api.controlplane import PLANE_TYPES, is_paused
+from activities.api.controlplane import PLANE_TYPES, is_paused, parse_plane
 from activities.api.decision import parse_child
 from activities.api.declaration import DeclaredKinds, OrderKind
 from activities.api.gates import ACCESS_REVOKED
@@ -346,13 +346,27 @@ async def check_lockouts(management: Cluster) -> list[Check]:
     if not lockouts:
         return []
     # Report only lockouts in a ControlPlane's namespace, because a tenant could forge a Lease anywhere else.
-    planes = (await management.list(CONTROL_PLANE, metadata_only=True))["items"]
+    planes = (await management.list(CONTROL_PLANE))["items"]
     # One ControlPlane name per namespace is enough, because a lockout covers all ControlPlanes in its namespace.
     names = {plane["metadata"]["namespace"]: plane["metadata"]["name"] for plane in planes}
-    return [_check(each.of_plane(names[each.plane_namespace])) for each in lockouts if each.plane_namespace in names]
+    valid = []
+    for raw in planes:
+        with suppress(ValueError):
+            valid.append(parse_plane(raw))
+
+    def has_left(lockout: Lockout) -> bool:
+        """True after an offboarding, in which the revocation is meant to stay."""
+        beside = (plane for plane in valid if plane.namespace == lockout.plane_namespace)
+        namespace, cluster = lockout.namespace, lockout.cluster
+        return not any(
+            plane.assignment(namespace, cluster) or (not cluster and plane.registers(namespace)) for plane in beside
+        )
+
+    served = (each.of_plane(names[each.plane_namespace]) for each in lockouts if each.plane_namespace in names)
+    return [_check(lockout, has_left=has_left(lockout)) for lockout in served]
 
 
-def _check(lockout: Lockout) -> Check:
+def _check(lockout: Lockout, *, has_left: bool) -> Check:
     tenant = qualified_namespace(lockout.namespace, lockout.cluster)
     command = f"c5c3-orders revoke {tenant}" + (" --undo" if lockout.undo else "")
     if lockout.covers_projects and not lockout.undo:
@@ -376,6 +390,8 @@ def _check(lockout: Lockout) -> Check:
         return warn(AREA, f"{subject}, but is not complete: {problem}", details)
     if lockout.undo:
         return ok(AREA, f"{subject}, and access is being restored")
+    if has_left and not lockout.order:
+        return ok(AREA, f"{subject}, the provisioned access is revoked, and the namespace is no longer assigned")
     return warn(AREA, f"{subject}, and the provisioned access is revoked", to_restore)
 
 

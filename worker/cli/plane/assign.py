@@ -14,8 +14,9 @@ from typing import Any, NamedTuple
 
 from pydantic import Field
 
+from activities.api import lockout as lockouts
 from activities.api.controlplane import MOST_NAMESPACES, ControlPlane, parse_plane
-from activities.api.kinds import CONTROL_PLANE, NAMESPACE
+from activities.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE
 from activities.api.meta import Model
 from activities.api.naming import keystone_name_key
 from activities.api.prefixes import is_prefix
@@ -201,8 +202,11 @@ async def assign(
         await _apply_edit(target._replace(dry_run=True), partial(edit, {}))
     missing = [service for service in services if not getattr(before.spec.quota_endpoints, service)]
     urls = await quota_endpoints.look_up(target.management, before, missing)
+    for warning in _replaced_roles(before, entries):
+        print_stderr(warning)
     edit_result, plane = await _apply_edit(target, partial(edit, urls))
     notes = [
+        *await _revoked_places(target, entries),
         *await _missing_places(target, edit_result),
         *_shared_projects(AssignmentEditor.from_plane(plane), complete),
     ]
@@ -331,6 +335,38 @@ async def _patch(target: _EditTarget, plane: Object, spec: Object) -> Object:
     )
 
 
+def _replaced_roles(plane: ControlPlane, assignments: Sequence[Assignment]) -> list[str]:
+    """Announces the roles that a namespace is about to lose, because --quota and --project only ever add."""
+    named: dict[tuple[str, str], list[str]] = {}
+    for assignment in assignments:
+        named.setdefault((assignment.namespace, assignment.cluster), []).extend(assignment.roles)
+    warnings = []
+    for place, given in named.items():
+        entry = plane.entry_named(*place)
+        if given and entry and (lost := [role for role in entry.allowed_roles if role not in given]):
+            subject = qualified_namespace(*place)
+            both = shlex.quote(f"{subject}={','.join(dict.fromkeys([*entry.allowed_roles, *given]))}")
+            warnings.append(
+                f"warning: the given roles replace those of {subject}, which loses {', '.join(lost)}. To allow all of"
+                f" them, assign {both}"
+            )
+    return warnings
+
+
+async def _revoked_places(target: _EditTarget, assignments: Sequence[Assignment]) -> list[str]:
+    """Warns about each of these namespaces whose access is revoked, if the user may list the revocations."""
+    places = {(assignment.namespace, assignment.cluster) for assignment in assignments}
+    with suppress(ClusterError):
+        leases = (await target.management.list(LEASE, target.namespace, labels=lockouts.LABELS))["items"]
+        return [
+            f"warning: the access of {qualified_namespace(each.namespace, each.cluster)} is still revoked, so its"
+            f" orders get nothing. `{each.of_plane(target.name).undo_command}` restores it, also for earlier orders"
+            for each in map(lockouts.Lockout.parse, leases)
+            if each and not (each.undo or each.order) and (each.namespace, each.cluster) in places
+        ]
+    return []
+
+
 def _mistake_warnings(plane: ControlPlane, entries: Sequence[Assignment]) -> list[str]:
     """Warns about each stored mistake in an entry for one of these namespaces, whose cluster may be misspelled."""
     names = {entry.namespace for entry in entries}
@@ -411,7 +447,7 @@ def _consequence_notes(edit_result: EditResult) -> list[str]:
             " OpenStack, and new projects get the cloud's defaults."
         )
     if changed := list(dict.fromkeys(text for change in edit_result.changes for text in change.changed_quotas)):
-        notes.append(f"These quotas change, which overwrites any manual changes of them: {', '.join(changed)}.")
+        notes.append(f"These quotas change: {', '.join(changed)}.")
     if ended := [change for change in edit_result.changes if change.ends_retention]:
         places = join_truncated([qualified_namespace(change.namespace, change.cluster) for change in ended])
         notes.append(f"Orders in {places} can delete their projects again, with deletionPolicy: Delete.")
@@ -419,13 +455,14 @@ def _consequence_notes(edit_result: EditResult) -> list[str]:
 
 
 def _projects_without_quotas(plane: ControlPlane, assignments: Sequence[Assignment]) -> list[str]:
-    """Warns about each project in --project that does not get quotas although its namespace has some."""
+    """Warns about each existing project that the edit concerns, and that does not get its namespace's quotas."""
     warnings = []
     for assignment in assignments:
         entry = plane.entry_named(assignment.namespace, assignment.cluster)
         if entry is None or not entry.quota_services:
             continue
-        for project in assignment.projects:
+        allowed = [ProjectName(each.name, each.domain_name, each.id) for each in entry.allowed_projects]
+        for project in allowed if assignment.quotas and not assignment.for_projects else assignment.projects:
             if override_name(entry, project.name, project.id, existing=True) is None:
                 remedy = f"add --for-project {shlex.quote(project.name)}"
                 namesake = allowed_project_named(entry.allowed_projects, project.name)

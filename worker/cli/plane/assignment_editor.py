@@ -281,11 +281,11 @@ class AssignmentEditor:
         duplicates = _duplicates_remark(count - len(self.entries))
 
         if entry != before:
-            # Omit the quotas that are unchanged, because an entry can have them for many projects.
-            same = set(entry_quotas.describe(before)).intersection(entry_quotas.describe(entry))
-            same_remark = "; unchanged quotas are not shown" if same else ""
-            text = f"now has {_describe_permissions(entry, same)}; it had {_describe_permissions(before, same)}"
-            text += same_remark + duplicates
+            # Omit what is unchanged, because an entry can list many projects.
+            same = set(_permissions(before)).intersection(_permissions(entry))
+            gained, lost = (_describe_permissions(each, same) for each in (entry, before))
+            parts = [gained and f"now has {gained}", lost and f"{'it had' if gained else 'no longer has'} {lost}"]
+            text = "; ".join(filter(None, [*parts, "the rest is unchanged" if same else ""])) + duplicates
             self._record_change(assignment, EditEffect.CHANGED, text, **self._effects(before, entry))
         elif duplicates:
             self._record_change(assignment, EditEffect.CHANGED, f"keeps {_describe_permissions(entry)}{duplicates}")
@@ -421,7 +421,11 @@ def _describe_entry(entry: Entry) -> str:
     return f"{_qualified_namespace(entry)}, which has {_describe_permissions(entry)}"
 
 
-def _describe_permissions(entry: Entry, omitted_quotas: Collection[str] = ()) -> str:
+def _describe_permissions(entry: Entry, omitted: Collection[str] = ()) -> str:
+    return " and ".join(text for text in _permissions(entry) if text not in omitted)
+
+
+def _permissions(entry: Entry) -> list[str]:
     rights = [f"the roles {','.join(_roles(entry))}" if _roles(entry) else "no roles"]
     if groups := _allowed_groups(entry):
         rights.append(f"the groups {', '.join(repr(str(group)) for group in groups)}")
@@ -431,7 +435,7 @@ def _describe_permissions(entry: Entry, omitted_quotas: Collection[str] = ()) ->
         rights.append("catalog entries")
     if entry.get("retainProjects"):
         rights.append("retainProjects")
-    return " and ".join([*rights, *(text for text in entry_quotas.describe(entry) if text not in omitted_quotas)])
+    return [*rights, *entry_quotas.describe(entry)]
 
 
 def _duplicates_remark(count: int) -> str:

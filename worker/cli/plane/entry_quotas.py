@@ -62,6 +62,12 @@ def add(entry: Entry, assignment: Assignment) -> None:
         for quota in assignment.quotas:
             limits = maps.get(quota.service) or {}
             # Accept a value that is stored already, because the command for a missing URL repeats one.
+            if quota_keys.belongs_to_octavia(quota.service, quota.key) and limits.get(quota.key) != quota.limit:
+                raise CommandError(
+                    f"nothing was changed, because {quota.name} is a quota of Octavia, which is not supported. Use"
+                    " `openstack loadbalancer quota set`",
+                    2,
+                )
             meant = quota_keys.correction(quota.service, quota.key)
             if meant and limits.get(quota.key) != quota.limit:
                 raise CommandError(

@@ -6,6 +6,7 @@ import asyncio
 import json
 import shlex
 from copy import deepcopy
+from datetime import UTC, datetime
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -13,7 +14,8 @@ from click.testing import CliRunner
 
 from activities.api.children import ChildManifests, default_ownership_marks
 from activities.api.controlplane import ControlPlane
-from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, NAMESPACE
+from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, LEASE, NAMESPACE
+from activities.api.lockout import Lockout
 from activities.api.order import OrderRef
 from activities.api.plane_spec import Quotas
 from activities.clients.errors import ClusterError
@@ -125,8 +127,7 @@ def test_services_and_bounds_are_those_of_the_model_and_the_crd():
 async def test_assign_adds_and_changes_keys_and_keeps_the_rest_of_the_entry(site):
     result = await site.run("assign", "books --quota compute.cores=100 --quota compute.ram=1024")
     assert result.output.splitlines() == [
-        "books: now has the roles member and the groups 'staff' and the quotas compute.cores=100, compute.ram=1024;"
-        " it had the roles member and the groups 'staff'",
+        "books: now has the quotas compute.cores=100, compute.ram=1024; the rest is unchanged",
         f"ControlPlane cloud/cp: set quotaEndpoints.compute to {NOVA}, from the catalog",
     ]
     await site.run("assign", "books --quota compute.cores=0 --quota volume.volumes=3")
@@ -253,10 +254,7 @@ async def test_new_entry_starts_with_the_quotas_and_the_retention_of_its_prefix(
     entry = {**prefix, "namespace": "pr-17", "quotas": {"compute": {"cores": 8, "ram": 512}}}
     assert site.plane["spec"]["namespaceAssignments"] == [prefix, entry]
     assert "quotas and retainProjects copied from the prefix" in result.stdout
-    assert (
-        result.stderr
-        == "These quotas change, which overwrites any manual changes of them: compute.cores from 4 to 8.\n"
-    )
+    assert result.stderr == "These quotas change: compute.cores from 4 to 8.\n"
 
 
 async def test_retention_is_set_and_its_loss_is_reported(site):
@@ -293,10 +291,10 @@ async def test_for_project_warns_about_a_name_that_the_namespace_has_no_project_
 async def test_for_project_edits_one_projects_quotas_under_any_spelling_of_its_name(site):
     await site.run("assign", "books --quota compute.cores=10")
     result = await site.run("assign", "books --for-project Prod --quota compute.cores=80")
-    assert result.stderr.endswith("manual changes of them: compute.cores for project 'Prod' from 10 to 80.\n")
+    assert result.stderr.endswith("These quotas change: compute.cores for project 'Prod' from 10 to 80.\n")
     await site.run("assign", "books --for-project prod --quota volume.volumes=3")
     result = await site.run("assign", "books --quota compute.cores=12")
-    assert result.stderr.endswith("manual changes of them: compute.cores from 10 to 12.\n")
+    assert result.stderr.endswith("These quotas change: compute.cores from 10 to 12.\n")
     assert site.books["projectQuotas"] == {"Prod": {"compute": {"cores": 80}, "volume": {"volumes": 3}}}
     assert site.urls == {"compute": NOVA, "volume": CINDER}
 
@@ -321,7 +319,7 @@ async def test_existing_project_needs_for_project_and_its_entry_stays_without_ke
     words = "books --for-project old --quota compute.cores"
     result = await site.run("assign", f"{words}=80 --project old --project-id {PROJECT_ID}")
     assert "gets no quotas" not in result.stderr
-    assert "manual changes of them: compute.cores for project 'old' to 80." in result.stderr
+    assert "These quotas change: compute.cores for project 'old' to 80." in result.stderr
     await site.run("unassign", words)
     assert site.books["projectQuotas"] == {"old": {}}
 
@@ -569,3 +567,29 @@ def test_init_keeps_the_quotas_and_their_urls_or_warns(capsys, keep):
     warnings = capsys.readouterr().err
     assert ("can remove the quotas of pr-*, maps" in warnings) != keep
     assert ("can remove retainProjects from maps" in warnings) != keep
+
+
+async def test_key_of_octavia_is_rejected(site):
+    await site.rejects("assign", "books --quota network.loadbalancer=3", "is a quota of Octavia")
+
+
+async def test_roles_that_are_replaced_are_announced_first(site):
+    result = await site.run("assign", "books=reader --any-role")
+    assert [result.stderr.splitlines()[0], *result.stdout.splitlines()] == [
+        "warning: the given roles replace those of books, which loses member. To allow all of them, assign"
+        " books=member,reader",
+        "books: now has the roles reader; it had the roles member; the rest is unchanged",
+    ]
+
+
+async def test_lowering_a_quota_names_the_existing_project_that_keeps_its_limit(site):
+    allowed = [{"name": "old", "domainName": "Default", "id": PROJECT_ID}]
+    await site.edit(namespaceAssignments=[{**BOOKS, "allowedProjects": allowed, "quotas": {"compute": {"cores": 8}}}])
+    assert "add --for-project old" in (await site.run("assign", "books --quota compute.cores=4")).stderr
+
+
+async def test_assigning_a_revoked_namespace_says_that_it_is_still_revoked(site):
+    now = datetime.now(UTC)
+    lockout = Lockout(plane_namespace="cloud", cluster="", namespace="other", since=now, requested=now)
+    await site.api.create(LEASE, lockout.lease())
+    assert "the access of other is still revoked" in (await site.run("assign", "other=member --any-role")).stderr
