@@ -65,6 +65,12 @@ class ReconcileResult:
         return any(verdict.trouble for verdict in self.verdicts)
 
     @property
+    def retry_at(self) -> datetime | None:
+        """The date at which a False condition is tried again, if no poll would find that it is due."""
+        dates = (verdict.until for verdict in self.false_verdicts if verdict.requeue_after is None)
+        return min(filter(None, dates), default=None)
+
+    @property
     def final(self) -> bool:
         """True if a condition is False and only a signal can change that, such as an invalid name."""
         return any(verdict.requeue_after is None for verdict in self.false_verdicts)
@@ -230,6 +236,9 @@ def next_wait(
         # Always poll an order on a target cluster, because events from that cluster can be lost.
         delays.append(check_every)
     backoff = _with_progress(result, backoff, now, wake_cause)
+    if not delays and result.retry_at:
+        # The timer alone would do, but the Temporal UI shows a cause and a next attempt only for a failing activity.
+        return NextWait(max(1.0, (result.retry_at - now).total_seconds()), is_backoff=True), backoff
     if not delays:
         # Nothing needs polling, so wait for a signal or a scheduled time.
         return NextWait(), backoff

@@ -191,20 +191,20 @@ class Timer:
         self._date: datetime | None = None
         self._task: asyncio.Task[None] | None = None
 
-    def set(self, date: datetime | None) -> None:
+    def set(self, date: datetime | None, purpose: str) -> None:
         """Moves the timer to this date, or cancels it for None. An unchanged date adds no events to the history."""
         if self._task is not None:
             if date == self._date and not self._task.done():
                 return
             self._task.cancel()
         self._date = date
-        self._task = asyncio.create_task(self._wake_at(date)) if date else None
+        self._task = asyncio.create_task(self._wake_at(date, purpose)) if date else None
 
-    async def _wake_at(self, date: datetime) -> None:
+    async def _wake_at(self, date: datetime, purpose: str) -> None:
         left = (date - workflow.now()).total_seconds()
         # A worker with a slow clock can return a date in the past. Wait briefly in that case, to avoid a busy loop.
         seconds = min(left, poll_intervals.LONGEST_TIMER) if left > 0 else poll_intervals.FIRST_PAUSE
-        await workflow.sleep(seconds, summary=f"until {rfc3339(date)}")
+        await workflow.sleep(seconds, summary=f"{purpose} {rfc3339(date)}")
         self._requests.add()
 
 

@@ -91,3 +91,8 @@ def test_long_pause_after_an_error_of_openbao_is_shown_as_the_latest_time():
 @pytest.mark.parametrize(("waited", "seconds"), [(10, 10), (90, 30), (160, 180), (900, 300), (86400, 600)])
 def test_polls_become_rarer_the_longer_an_order_waits(waited, seconds):
     assert poll_intervals.interval(10, waited) == seconds
+
+
+def test_retry_at_a_date_waits_in_the_failing_activity_so_that_the_ui_shows_its_cause():
+    failing = Verdict(type="A", status=False, reason="QuotasError", message="", until=after(40))
+    assert next_wait(ReconcileResult(verdicts=(failing,)), Backoff(), NOW)[0] == NextWait(40, is_backoff=True)
