@@ -192,6 +192,8 @@ def _step_options(settings: WorkerSettings) -> StepOptions:
     limits = {"connections": settings.vhost_connection_limit, "queues": settings.vhost_queue_limit}
     return StepOptions(
         backup=settings.backup,
+        evict_pods=settings.evict_pods,
+        operator_namespace=settings.operator_namespace,
         reference_namespace=settings.reference_namespace,
         openbao_url=settings.planes_openbao_url or "",
         shared_types=settings.shared_types,

@@ -16,6 +16,7 @@ from activities.api.order import OrderRef
 from activities.api.times import rfc3339
 from activities.api.verdict import DELETING
 from activities.engine.steps import compensations_of, steps_of
+from activities.workloads.replacements import EVICT_PODS
 from workflows.schedule import NextWait, ReconcileResult
 
 _MARKUP = re.compile(r"[\\*_~<&\[@]|://|www\.|^[#>+-]", re.IGNORECASE)
@@ -45,6 +46,11 @@ def _main_cause(result: ReconcileResult) -> str:
     return "Ready"
 
 
+def timer_purpose(result: ReconcileResult) -> str:
+    """Returns the words that precede the date in a timer's summary."""
+    return f"{result.false_verdicts[0].reason}: next attempt at" if result.retry_at else "until"
+
+
 def headline(result: ReconcileResult) -> str:
     """Returns the result in a few words, for the message that a failure of the activity `report` causes."""
     if result.false_verdicts:
@@ -59,6 +65,8 @@ def activity_summary(kind: OrderKind, activity: str, result: ReconcileResult) ->
     if activity in (payloads.ADMIT.name, payloads.EXAMINE.name):
         # Label the check of a Ready order separately, because it leads the UI's timeline when nothing has changed.
         return "check the Ready order" if result.ready and not result.tearing_down else "read order and ControlPlane"
+    if activity == EVICT_PODS.name:
+        return "that use a replaced credential"
     if activity == payloads.RELEASE.name:
         return "remove the finalizer"
     if kind.inspection and activity == kind.inspection.inspector.activity:

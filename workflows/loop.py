@@ -19,6 +19,7 @@ with workflow.unsafe.imports_passed_through():
     from activities.api.replies import Described, phase_of
     from activities.api.times import rfc3339
     from activities.api.verdict import Outcome, Verdict
+    from activities.workloads.replacements import EvictionResult
     from workflows import display, waiting
     from workflows.schedule import Attempt, NextWait, ReconcileResult, RunState, WakeCause, next_wait
     from workflows.waiting import ReconcileRequests
@@ -161,7 +162,7 @@ class OrderWorkflow:
             self._end_reconcile(started_at, pause, wake_cause)
             if self._should_continue_as_new():
                 await self.hand_over(workflow.info().workflow_type)
-            timer.set(self.result.due_at)
+            timer.set(self.result.due_at, display.timer_purpose(self.result))
             wake_cause = await self._wait_for_next_reconcile()
 
     def _begin_reconcile(self) -> datetime:
@@ -319,13 +320,14 @@ class OrderWorkflow:
         """Handles a new value of the annotation `c5c3.io/resync-requested-at`."""
         self.requests.request_inspection()
 
-    async def report(self, outcome: Outcome, note: str = "") -> None:
+    async def report(self, outcome: Outcome, note: str = "", eviction: EvictionResult | None = None) -> None:
         """Writes the outcome to the order's status, unless the status is unchanged."""
         if any(verdict.trouble for verdict in outcome.verdicts):
             # Do this before updating `self.result`, because the grace period depends on when the previous verdicts
             # expire.
             self._update_grace()
-        due_at = min((verdict.until for verdict in outcome.verdicts if verdict.until), default=None)
+        eviction = eviction or EvictionResult()
+        due_at = min(filter(None, (eviction.again_at, *(verdict.until for verdict in outcome.verdicts))), default=None)
         self.result = replace(self.result, verdicts=outcome.verdicts, note=note, due_at=due_at, retried=outcome.retried)
         if self._attempt.in_grace:
             # Skip the status write, so that the order stays Ready while the failed step is retried.
@@ -338,7 +340,7 @@ class OrderWorkflow:
             self.order.status,
             self.order.generation,
             types,
-            verdicts,
+            (*verdicts, eviction.verdict) if eviction.verdict else verdicts,
             outcome.fields | self.requests.status_fields(self.order),
             note or conditions.first_cause(self.order.status, types, verdicts),
             workflow.now(),

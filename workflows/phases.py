@@ -18,6 +18,7 @@ with workflow.unsafe.imports_passed_through():
     from activities.api.replies import Rotated
     from activities.api.verdict import DELETING, Outcome, Verdict, not_ready
     from activities.engine.steps import Compensations, Step, Steps, due_platform_steps, with_platform_steps
+    from activities.workloads.replacements import EVICT_PODS, EvictionResult, pending_replacement
 
 
 # -- provisioning and teardown -----------------------------------------------------------------------------------------
@@ -56,7 +57,7 @@ class ProvisioningWorkflow(OrderWorkflow):
             # Treat the failure as the result of any pending resync, so that its caller stops waiting.
             self.requests.inspecting = False
             raise
-        await self.report(outcome, note=self.order.paused)
+        await self.report(outcome, self.order.paused, await self._evict_pods(admission, outcome))
         if self.result.ready:
             self.usable = True
 
@@ -73,9 +74,10 @@ class ProvisioningWorkflow(OrderWorkflow):
         return steps.outcome
 
     def _resync_needs_steps(self, check_outcome: Outcome) -> bool:
-        """True at a resync of a Ready order that still waits for something, because its steps may end that wait."""
-        is_waiting = any(verdict.requeue_after for verdict in check_outcome.verdicts)
-        return is_waiting and self.requests.is_manual
+        """True at a resync of a Ready order whose steps may end a wait, or read what the check does not."""
+        reading = [condition.type for condition in self.kind.conditions if condition.is_read_at_resync]
+        has_work = any(verdict.requeue_after or verdict.type in reading for verdict in check_outcome.verdicts)
+        return has_work and self.requests.is_manual
 
     async def _inspect(self, admission: payloads.AdmissionResult, outcome: Outcome) -> Outcome:
         """Runs the kind's inspection if one is needed, and returns the outcome with the inspection's verdicts."""
@@ -106,12 +108,29 @@ class ProvisioningWorkflow(OrderWorkflow):
         return outcome.model_copy(update={"verdicts": inspected.verdicts})
 
     async def _with_platform_steps(self, admission: payloads.AdmissionResult, outcome: Outcome) -> Outcome:
-        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admission.plane)
+        resync = self.requests.is_manual
+        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admission.plane, resync=resync)
         merged = await with_platform_steps(self.kind, inputs, admission, outcome, self.execute)
         if merged != outcome:
             # A poll runs no platform step, so it compares its result with the verdicts from before.
             self.result = replace(self.result, step_verdicts=self.result.step_verdicts or outcome.verdicts)
         return merged
+
+    async def _evict_pods(self, admission: payloads.AdmissionResult, outcome: Outcome) -> EvictionResult | None:
+        """Evicts the pods that use a replaced credential if that is due, and only if a restart gives them a new one."""
+        unmet = (verdict.type for verdict in outcome.verdicts if not verdict.status)
+        if admission.refused or self.order.paused or any(type_ in self.kind.credential_conditions for type_ in unmet):
+            return None
+        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admission.plane).with_status(outcome.fields)
+        replacement = pending_replacement(self.kind, inputs.order, workflow.now())
+        if replacement is None:
+            return None
+        if replacement.due_at() > workflow.now():
+            return EvictionResult(again_at=replacement.due_at())
+        try:
+            return await self.step(EVICT_PODS, inputs, f"evict the pods of {self.ref.key}", retries.ONCE)
+        except StepFailed as failure:
+            return replacement.unchecked(failure, workflow.now())
 
     async def execute(self, step: Step, inputs: payloads.StepInput) -> Outcome:
         """Runs one step as an activity. A failure becomes a verdict, so that the other steps continue."""

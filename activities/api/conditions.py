@@ -16,6 +16,8 @@ READY = "Ready"
 ALL_READY = "AllReady"
 NOT_ALL_READY = "NotAllReady"
 PAUSED = "Paused"
+WORKLOADS_CURRENT = "WorkloadsCurrent"
+"""The condition on pods that use a replaced credential. It does not count toward `Ready`."""
 
 
 def ready_verdict(

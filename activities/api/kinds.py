@@ -73,3 +73,7 @@ SERVICE_ACCOUNT = Kind("", "v1", "serviceaccounts", "ServiceAccount")
 SECRET = Kind("", "v1", "secrets", "Secret")
 NAMESPACE = Kind("", "v1", "namespaces", "Namespace")
 EVENT = Kind("", "v1", "events", "Event")
+POD = Kind("", "v1", "pods", "Pod")
+POD_CONTROLLERS = tuple(
+    Kind("apps", "v1", f"{name.lower()}s", name) for name in ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet")
+)

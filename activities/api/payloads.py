@@ -69,7 +69,9 @@ class ObservedOrder(Model):
     owns_nothing   whatever has the order's name may be an earlier namespace's, so its teardown removes nothing
     paused         the reason why writes are suspended, or empty
     restoring      the order's pause is ignored, because it has to replace the credentials that a lockout has revoked
+    created        its creation timestamp
     deleted        its deletion timestamp
+    evicts         pods that use a replaced credential are evicted
     refresh        value of the annotation that requests a new database credential
     resync         value of the annotation that requests a reconciliation
     replaces       the name of the live credential, if an annotation requests its replacement
@@ -90,7 +92,9 @@ class ObservedOrder(Model):
     owns_nothing: bool = Field(False, exclude_if=lambda owns_nothing: not owns_nothing)
     paused: str = ""
     restoring: bool = False
+    created: datetime | None = None
     deleted: datetime | None = None
+    evicts: bool = False
     inherited: InheritedMetadata = InheritedMetadata()
     refresh: str = ""
     resync: str = ""

@@ -72,6 +72,7 @@ def parse_order(raw: Object, finalizer: str, check_every: float) -> ObservedOrde
         refresh=_annotation(raw, REFRESH),
         resync=_annotation(raw, RESYNC_REQUESTED),
         check_every=check_every,
+        created=meta.get("creationTimestamp"),
         spec=spec,
         status=raw.get("status") or {},
     )
@@ -184,12 +185,12 @@ class OrderValidator:
     """Turns the body of an order into an `ObservedOrder` that has only valid values."""
 
     def __init__(
-        self, clusters: Clusters, kinds: DeclaredKinds, cluster_names: ClusterNames, check_every: float
+        self, clusters: Clusters, kinds: DeclaredKinds, cluster_names: ClusterNames, options: StepOptions
     ) -> None:
         self._clusters = clusters
         self._kinds = kinds
         self._cluster_names = cluster_names
-        self._check_every = check_every
+        self._options = options
 
     async def parse(self, ref: OrderRef, raw: Object, *, may_have_moved: bool = False) -> ObservedOrder:
         kind = self._kinds[ref.kind]
@@ -240,8 +241,8 @@ class OrderValidator:
     def _observed(self, ref: OrderRef, validated: ValidatedOrder) -> ObservedOrder:
         kind = self._kinds[ref.kind]
         body = {**validated.body, "kind": kind.name, "status": used_status(kind, validated.body.get("status") or {})}
-        order = with_rotation(parse_order(body, kind.finalizer, self._check_every), kind, body)
-        return order.model_copy(update={"invalid": validated.message})
+        order = with_rotation(parse_order(body, kind.finalizer, self._options.target_check), kind, body)
+        return order.model_copy(update={"invalid": validated.message, "evicts": self._options.evict_pods})
 
     async def _original_plane(self, ref: OrderRef, order: ObservedOrder) -> ControlPlaneRef | None:
         """Returns the ControlPlane that has provisioned the order, if the spec names another one.
@@ -367,7 +368,7 @@ class AdmissionReader:
         self._clusters = clusters
         self._kinds = kinds
         self._cluster_names = cluster_names
-        self._validator = OrderValidator(clusters, kinds, cluster_names, options.target_check)
+        self._validator = OrderValidator(clusters, kinds, cluster_names, options)
         self._lockouts = LockoutReader(clusters, kinds, cluster_names)
         self._namespaces = namespaces.NamespaceUidCache()
 

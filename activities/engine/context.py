@@ -44,6 +44,8 @@ class StepOptions:
     """The settings that steps read. `worker.settings` has their variables.
 
     backup                credentials are copied to OpenBao before they are delivered
+    evict_pods            pods that use a replaced credential are evicted
+    operator_namespace    where the operator keeps its own Leases
     reference_namespace   where CobaltCore would hold its Lease
     openbao_url           the address in the stores of served planes; empty if they get no stores
     shared_types          the service types of which the catalog may have several
@@ -53,6 +55,8 @@ class StepOptions:
     """
 
     backup: bool = True
+    evict_pods: bool = True
+    operator_namespace: str = "c5c3-system"
     reference_namespace: str = "c5c3-system"
     openbao_url: str = ""
     shared_types: frozenset[str] = frozenset()

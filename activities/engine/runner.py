@@ -171,8 +171,8 @@ class StepRunner:
         async def run(inputs: StepInput) -> Outcome:
             with as_application_errors(), instrument(step.condition):
                 if step.is_platform_rule:
-                    return (await step(await self._writing(_for_platform_step(inputs)))).outcome
-                ctx = await self._writing(inputs)
+                    return (await step(await self.writing(_for_platform_step(inputs)))).outcome
+                ctx = await self.writing(inputs)
                 probe_filter = ProbeFilter(ctx.kind.inspection, ctx.marks)
                 decision = await step(replace(ctx, probe_filter=probe_filter))
                 if ctx.guard is not None and not decision.verdict.status:
@@ -185,7 +185,7 @@ class StepRunner:
     def _inspection_activity(self, inspector: Inspector) -> Callable[[InspectionInput], Awaitable[InspectionResult]]:
         async def inspect(request: InspectionInput) -> InspectionResult:
             with as_application_errors():
-                result: InspectionResult = await FUNCTIONS[inspector](await self._writing(request.inputs), request)
+                result: InspectionResult = await FUNCTIONS[inspector](await self.writing(request.inputs), request)
                 return result
 
         return inspect
@@ -195,14 +195,14 @@ class StepRunner:
             with as_application_errors():
                 if inputs.order.paused:
                     return RemovalOutcome(remaining=(inputs.order.paused,))
-                return await teardown.remove(await self._writing(inputs, deleting=True), self.registry)
+                return await teardown.remove(await self.writing(inputs, deleting=True), self.registry)
 
         return remove
 
     def _rotation_activity(self, rotation: Rotation) -> Callable[[RotationRequest], Awaitable[None]]:
         async def rotate(request: RotationRequest) -> None:
             with as_application_errors():
-                await FUNCTIONS[rotation](await self._writing(request.inputs), request.generation)
+                await FUNCTIONS[rotation](await self.writing(request.inputs), request.generation)
 
         return rotate
 
@@ -213,7 +213,7 @@ class StepRunner:
             kind, inputs, self.clusters, order_cluster, self.openbao, self.openstack, self, options=self.options
         )
 
-    async def _writing(self, inputs: StepInput, *, deleting: bool = False) -> StepContext:
+    async def writing(self, inputs: StepInput, *, deleting: bool = False) -> StepContext:
         """Returns the context with a write guard, unless the order is paused. The deadline counts from this call."""
         started_at = time.monotonic()
         slots.mark_activity_as_writing()

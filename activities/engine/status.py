@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 
-from activities.api.conditions import READY
+from activities.api.conditions import READY, WORKLOADS_CURRENT
 from activities.api.declaration import OrderKind
 from activities.api.naming import truncate_to_bytes
 from activities.api.payloads import ObservedOrder
@@ -50,7 +50,7 @@ def has_run_steps(order: ObservedOrder) -> bool:
 
 
 def is_own(kind: OrderKind, condition: Object) -> bool:
-    return condition["type"] == READY or condition["type"] in kind.condition_types
+    return condition["type"] in (READY, WORKLOADS_CURRENT) or condition["type"] in kind.condition_types
 
 
 def _shortened(condition: Object) -> Object:

@@ -57,6 +57,10 @@ class Writer:
         await self.check()
         await cast(Cluster, self.cluster).delete_all(kind, namespace, labels, keep)
 
+    async def evict(self, namespace: str, name: str, uid: str) -> None:
+        await self.check()
+        await cast(Cluster, self.cluster).evict(namespace, name, uid)
+
     async def write_role(self, session: SessionReader, name: str, role: Role) -> None:
         await self.check()
         await cast(Session, session).write_role(name, role)

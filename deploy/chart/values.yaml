@@ -58,6 +58,10 @@ crds:
 # such requests only get a warning. Removing the finalizer skips the teardown, so the order's resources are left behind.
 protectFinalizers: false
 
+# Evict the pods that still use a replaced credential, before it stops working. If false, the operator gets no
+# permissions on pods, and you have to restart workloads after each rotation, for example with Reloader.
+evictPods: true
+
 planes:
   # The namespaces in which c5c3-orders manages ControlPlanes. It supports ControlPlanes with an external Keystone or
   # with no Keystone (see docs/how-to/planes.md). If this list is not empty, the chart also installs the ControlPlane

@@ -76,6 +76,18 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [create]
+  # Find the pods that still use a replaced credential. The worker lists a namespace only after a rotation.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
+  # Evict those pods, within their PodDisruptionBudgets.
+  - apiGroups: [""]
+    resources: [pods/eviction]
+    verbs: [create]
+  # Check that a workload has all of its pods before the next one is evicted.
+  - apiGroups: [apps]
+    resources: [deployments, replicasets, statefulsets, daemonsets]
+    verbs: [get]
   # Create, repair and delete the children of RabbitMQVhosts in the ControlPlane's namespace.
   - apiGroups: [rabbitmq.com]
     resources: [vhosts, users, permissions]

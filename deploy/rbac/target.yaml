@@ -62,6 +62,18 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch, create, patch, delete]
+  # Find the pods that still use a replaced credential. The worker lists a namespace only after a rotation.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
+  # Evict those pods, within their PodDisruptionBudgets.
+  - apiGroups: [""]
+    resources: [pods/eviction]
+    verbs: [create]
+  # Check that a workload has all of its pods before the next one is evicted.
+  - apiGroups: [apps]
+    resources: [deployments, replicasets, statefulsets, daemonsets]
+    verbs: [get]
   # The watcher watches Databases in all registered namespaces. Only those in a Keystone's namespace trigger a
   # reconciliation.
   - apiGroups: [k8s.mariadb.com]

@@ -48,3 +48,7 @@ crds:
 # Deny requests that remove the finalizer from an order that is being deleted, unless the order is paused. If false,
 # such requests only get a warning. Removing the finalizer skips the teardown, so the order's resources are left behind.
 protectFinalizers: false
+
+# Evict the pods that still use a replaced credential, before it stops working. If false, the operator gets no
+# permissions on pods, and you have to restart workloads after each rotation, for example with Reloader.
+evictPods: true

@@ -127,7 +127,7 @@ class Desk:
     def __init__(self, stack: Stack, *, plain: bool = False) -> None:
         self._stack = stack
         self._plain = plain
-        self._writing = asyncio.Semaphore(_HANDS)
+        self.writing = asyncio.Semaphore(_HANDS)
 
     async def __aenter__(self) -> Self:
         self.cluster = await connect_management(await kube.grant(self._stack, "management", USER))
@@ -168,7 +168,7 @@ class Desk:
             "metadata": {"name": name, "namespace": namespace, "labels": {LABEL: batch}},
             "spec": {"controlPlaneRef": {"namespace": plane[0], "name": plane[1]}, **self.spec(name)},
         }
-        async with self._writing:
+        async with self.writing:
             await self.cluster.create(self.kind, body)
 
     def spec(self, name: str) -> Object:
@@ -204,7 +204,7 @@ class Desk:
         if korc.read_probe(parse_child(probe["kind"], seen)) is not korc.ImportResult.ABSENT:
             raise Unexpected(f"what {probe['metadata']['name']} asks for exists already")
         meta = seen["metadata"]
-        async with self._writing:
+        async with self.writing:
             await self.cluster.delete(probe["kind"], meta["namespace"], meta["name"], meta["uid"])
         first = adoption.next_manifest(child, None, child["metadata"]["name"], adopt=self._plain)
         made = await self.wrote(first, labels, sights, available)
@@ -212,7 +212,7 @@ class Desk:
             return made
         # As for an order, a user or service gets its name once it exists. Otherwise K-ORC could adopt a foreign one.
         name = made["metadata"]["name"]
-        async with self._writing:
+        async with self.writing:
             await self.cluster.patch(child["kind"], meta["namespace"], name, {"spec": child["spec"]})
         return await sights[child["kind"]].until(
             name, lambda live: live["metadata"]["generation"] > 1 and available(live)
@@ -223,7 +223,7 @@ class Desk:
     ) -> Object:
         """Creates a child with the batch label instead of ownership marks, so that no order is signalled."""
         meta = {key: value for key, value in body["metadata"].items() if key != "ownerReferences"}
-        async with self._writing:
+        async with self.writing:
             await self.cluster.create(body["kind"], {**body, "metadata": {**meta, "labels": dict(labels)}})
         return await sights[body["kind"]].until(body["metadata"]["name"], holds)
 
@@ -259,7 +259,7 @@ class Desk:
         await asyncio.gather(*(self._delete(kind, namespace, meta["name"], meta["uid"]) for meta in metas))
 
     async def _delete(self, kind: Kind, namespace: str, name: str, uid: str) -> None:
-        async with self._writing:
+        async with self.writing:
             await self.cluster.delete(kind, namespace, name, uid)
 
     async def left_of(self, names: Sequence[str]) -> list[str]:

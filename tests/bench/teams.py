@@ -50,7 +50,7 @@ class TeamDesk(Desk):
         """Writes the orders one after another, as kubectl does."""
         began = time.perf_counter()
         orders = _orders(name, batch)
-        async with self._writing:
+        async with self.writing:
             for kind, body in orders.items():
                 await self.cluster.create(kind, body)
         for kind, body in orders.items():

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 from datetime import datetime, timedelta
+from functools import partial
 
 import pytest
 
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.parts import mariadb
 from tests.pods import optional, workload
-from tests.pods.cluster import HOW_TO, KUBECTL
+from tests.pods.cluster import HOW_TO
 from tests.support.pages import commands_under
 from tests.support.waiting import until
 
@@ -67,7 +68,7 @@ async def replace_pods(cluster, client, command, as_tenant=True):
     """Runs a command, and waits until new pods have replaced all ready ones."""
     old = client.ready_pods().keys()
     cluster.sh(command, as_tenant=as_tenant)
-    await until(client.ready_pods, lambda pods: len(pods) == 2 and old.isdisjoint(pods), 300, 0.5)
+    await until(client.ready_pods, lambda pods: len(pods) == 2 and old.isdisjoint(pods), 600, 0.5)
     cluster.sh(ROLLOUT)
 
 
@@ -105,11 +106,24 @@ class TestWithoutReloader:
         await end_grace_period(cluster, old_clouds)
         assert list(client.call().values()) == [200, 200]
 
-    def test_operator_may_not_list_pods_so_its_doctor_skips_the_check(self, cluster, client):
-        in_pod = f"{KUBECTL} exec deployment/c5c3-orders -- c5c3-orders doctor"
-        (check,) = workload_checks(cluster, in_pod, as_tenant=False)
-        assert check["skipped"]
-        assert "not allowed to list pods" in check["text"]
+    async def test_pods_are_evicted_in_time_through_three_rotations_and_no_request_fails(self, cluster, client):
+        cluster.sh(f"kubectl -n books create pdb two-replicas --min-available=1 --selector {workload.PODS}")
+        patch(cluster, "kssvc/placement", {"account": {"rotation": {"gracePeriod": "150s"}}})
+        async with KeystoneAPI(cluster.stack) as keystone:
+            with client.calling():
+                for _ in range(3):
+                    old_clouds = cluster.secret("placement")["clouds.yaml"]
+                    await replace_pods(cluster, client, ROTATE)
+                    await until(partial(keystone.login_with, old_clouds), lambda token: token is None, 180, 1)
+                    assert list(client.call().values()) == [200, 200]
+        assert (client.errors, len(client.answered)) == ([], 8)
+        client.answered.clear()
+        patch(cluster, "kssvc/placement", {"account": {"rotation": {"gracePeriod": "24h"}}})
+
+    async def test_deployment_recovers_by_itself_after_rotate_now_of_its_database(self, cluster, client):
+        await replace_pods(cluster, client, "c5c3-orders rotate --now mdbdb/placement-db -n books --timeout 4m")
+        assert list(client.call().values()) == [200, 200]
+        cluster.sh("kubectl -n books delete pdb two-replicas")
 
 
 class TestWithReloader:

@@ -21,6 +21,7 @@ from activities.api.validation.rules import (
     Integer,
     Items,
     Refined,
+    Rule,
     Text,
 )
 
@@ -70,7 +71,7 @@ _COUNT_FIELDS = (
 _TIME_FIELDS = (
     "credentialExpiresAt", "credentialsRefreshedAt", "credentialsRevokedUpTo", "deliveredCredentialExpiresAt",
     "lastPasswordRotation", "lastRotation", "nextPasswordRotation", "nextRotation", "passwordExpiresAt",
-    "previousCredentialDeleteAt", "previousPasswordDeleteAt",
+    "olderCredentialDeleteAt", "previousCredentialDeleteAt", "previousPasswordDeleteAt",
 )  # fmt: skip
 
 STATUS = Fields(
@@ -155,7 +156,47 @@ def _check_padding(text: str, _findings: Findings) -> str:
 _BASE64 = Refined(Text(UNLIMITED, "[A-Za-z0-9+/]*={0,2}", may_be_empty=True), (_check_padding,))
 _SWITCH = Fields({"enabled": Boolean()})
 
+_ANY_TEXT = Text(UNLIMITED, may_be_empty=True)
+
+
+def _named(**fields: Rule) -> Items:
+    return Items(Fields({"name": _OPAQUE, **fields}, required={"name": ""}), most=UNLIMITED)
+
+
+_KEY_TO_PATH = Fields({"key": _OPAQUE, "path": _ANY_TEXT}, required={"key": "", "path": ""})
+_SECRET_SOURCE = Fields(
+    {"name": _ANY_TEXT, "secretName": _ANY_TEXT, "key": _OPAQUE, "items": Items(_KEY_TO_PATH, most=UNLIMITED)}
+)
+_CONTAINERS = _named(
+    env=_named(value=_ANY_TEXT, valueFrom=Fields({"secretKeyRef": _SECRET_SOURCE})),
+    envFrom=Items(Fields({"secretRef": _SECRET_SOURCE}), most=UNLIMITED),
+    volumeMounts=_named(subPath=_ANY_TEXT, subPathExpr=_ANY_TEXT),
+)
+_PROJECTED = Fields({"sources": Items(Fields({"secret": _SECRET_SOURCE}), most=UNLIMITED)})
+_CONTAINER_STATUSES = _named(state=Fields({"running": Fields({"startedAt": TIME})}))
+_POD = OBJECT.with_fields(
+    spec=Fields(
+        {
+            **dict.fromkeys(("containers", "initContainers"), _CONTAINERS),
+            "volumes": _named(secret=_SECRET_SOURCE, projected=_PROJECTED),
+        }
+    ),
+    status=Fields(
+        {
+            **dict.fromkeys(("containerStatuses", "initContainerStatuses"), _CONTAINER_STATUSES),
+            "conditions": CONDITIONS,
+            "phase": _OPAQUE,
+        }
+    ),
+)
+_POD_CONTROLLER = OBJECT.with_fields(
+    spec=Fields({"replicas": _COUNT, "minReadySeconds": Integer(0, 2**31)}),
+    status=Fields({"desiredNumberScheduled": _COUNT}),
+)
+
 OBJECTS: Mapping[Kind, Fields] = {
+    kinds.POD: _POD,
+    **dict.fromkeys(kinds.POD_CONTROLLERS, _POD_CONTROLLER),
     kinds.SECRET: OBJECT.with_fields(type=_OPAQUE, immutable=Boolean(), data=Entries(Text(253), _BASE64, UNLIMITED)),
     kinds.DATABASE: OBJECT.with_fields(
         spec=Fields(

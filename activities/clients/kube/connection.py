@@ -17,7 +17,7 @@ from typing import Any
 import aiohttp
 from opentelemetry import trace
 
-from activities.api.kinds import CONTROL_PLANE, Kind
+from activities.api.kinds import CONTROL_PLANE, POD, Kind
 from activities.clients import slots
 from activities.clients.errors import ClusterError, ClusterOutage, ImplausibleResponse, ListTooLarge, Overloaded
 from activities.clients.kube import bodies
@@ -363,7 +363,8 @@ class Connection:
                     status = response.status
                     body = await self._read(request, response)
             pause = response.headers.get("Retry-After")
-            if pause is None:
+            # A rejected eviction concerns one PodDisruptionBudget, so it must not pause the requests of other tenants.
+            if pause is None or (request.kind == POD and request.method == "POST"):
                 return status, body
             paused = self._pauses.record(request.kind, error_from_response("", status, body), pause)
             if not (paused and status == 429):

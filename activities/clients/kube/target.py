@@ -64,6 +64,8 @@ class TargetCluster(Cluster):
         query: Mapping[str, str] = options.get("query") or {}
         if method == "GET" and name is None:
             return self._validated_list(kind, answer, namespace)
+        if options.get("sub") == "eviction":
+            return {}
         if method == "POST":
             name = options["body"]["metadata"].get("name")
         valid = self._validated(kind, answer, namespace, name)

@@ -198,6 +198,17 @@ groups:
             with no order to track them.
           runbook_url: docs/runbook.md#c5c3childrenwithoutorder
 
+      - alert: C5C3PodNotEvicted
+        expr: max by (order, workload_pod) (c5c3_unevicted_pod) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Pod {{ or $labels.workload_pod "(unknown)" }} still uses a replaced credential of {{ $labels.order }}.'
+          description: >-
+            The operator cannot evict the pod, which fails once that credential has expired or is revoked. The order's
+            WorkloadsCurrent condition has the cause.
+          runbook_url: docs/runbook.md#c5c3podnotevicted
+
       - alert: C5C3OrphansNotRevoked
         expr: max by (cluster) (c5c3_namespaces_with_unrevoked_orphans) > 0
         for: 2m

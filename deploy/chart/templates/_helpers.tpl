@@ -132,6 +132,9 @@ capabilities: {drop: [ALL]}
 {{- else if $v.worker.settings.serveBesideReference }}
 {{ include "c5c3.variable" (list "C5C3_SERVE_CREDENTIAL_ROTATIONS" "false") }}
 {{- end }}
+{{- if eq (toString $v.evictPods) "false" }}
+{{ include "c5c3.variable" (list "C5C3_EVICT_PODS" "false") }}
+{{- end }}
 {{- if not $v.backup.enabled }}
 {{ include "c5c3.variable" (list "C5C3_BACKUP" "false") }}
 {{- end }}

@@ -7,6 +7,13 @@
 {{- range $objects }}
 {{- $one := fromYaml . }}
 {{- $meta := $one.metadata }}
+{{- if and $one.rules (eq (toString $.Values.evictPods) "false") }}
+{{- $rules := list }}
+{{- range $one.rules }}
+{{- if not (or (has "apps" .apiGroups) (hasPrefix "pods" (first .resources))) }}{{ $rules = append $rules . }}{{ end }}
+{{- end }}
+{{- $_ := set $one "rules" $rules }}
+{{- end }}
 {{- with $meta.namespace }}{{ $_ := set $meta "namespace" (index $namespaces .) }}{{ end }}
 {{- range $one.subjects }}
 {{- $_ := set . "namespace" $.Release.Namespace }}

@@ -11,6 +11,13 @@
 {{- range include "access.file" (dict "root" . "path" "files/rights.yaml") | splitList "\n---\n" }}
 {{- $one := fromYaml . }}
 {{- $meta := $one.metadata }}
+{{- if and $one.rules (eq (toString $.Values.evictPods) "false") }}
+{{- $rules := list }}
+{{- range $one.rules }}
+{{- if not (or (has "apps" .apiGroups) (hasPrefix "pods" (first .resources))) }}{{ $rules = append $rules . }}{{ end }}
+{{- end }}
+{{- $_ := set $one "rules" $rules }}
+{{- end }}
 {{- range $one.subjects }}
 {{- $_ := set . "namespace" $.Release.Namespace }}
 {{- $_ := set . "name" $.Values.serviceAccount.name }}

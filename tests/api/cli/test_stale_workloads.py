@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-from activities.api.kinds import KEYSTONE_USER
+from activities.api.kinds import KEYSTONE_USER, POD
 from activities.api.times import rfc3339
 from tests.support.cli_runner import cli
 from tests.support.world import World
-from worker.cli.consumers import POD
 
 SECRET_VOLUME = {"secret": {"secretName": "app-credentials"}}
 PROJECTED_VOLUME = {

@@ -82,6 +82,7 @@ tests:
       - {eval_time: 50m, alertname: C5C3TeardownStuck, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3ChildrenWithoutOrder, exp_alerts: []}
       - {eval_time: 3m, alertname: C5C3OrphansNotRevoked, exp_alerts: []}
+      - {eval_time: 50m, alertname: C5C3PodNotEvicted, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3OpenBaoUnreachable, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3ErrorRateHigh, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3RunsFailing, exp_alerts: []}
@@ -223,6 +224,7 @@ tests:
       - {series: 'c5c3_oldest_unready_order_age_seconds{kind="MariaDBDatabase",reason="DatabaseCollision"}', values: 0+60x60}
       - {series: 'c5c3_oldest_deletion_age_seconds{kind="MariaDBDatabase",reason="Deleting"}', values: 0+60x60}
       - {series: 'c5c3_children_without_order{kind="User"}', values: 2x60}
+      - {series: 'c5c3_unevicted_pod{order="MariaDBDatabase:shop/db",workload_pod="web-0"}', values: 1x60}
       - {series: 'c5c3_namespaces_with_unrevoked_orphans{cluster="edge"}', values: 4x60}
       - {series: 'c5c3_orders{kind="MariaDBDatabase",reason="CredentialRefreshOverdue"}', values: 3x60}
       - {series: 'c5c3_children_without_order{kind="Project"}', values: 0x60}
@@ -303,6 +305,14 @@ tests:
               description: The operator will not remove these orphaned objects. Their resources remain in Keystone, OpenBao or MariaDB with no order to track them.
               runbook_url: docs/runbook.md#c5c3childrenwithoutorder
       - {eval_time: 14m, alertname: C5C3ChildrenWithoutOrder, exp_alerts: []}
+      - eval_time: 3m
+        alertname: C5C3PodNotEvicted
+        exp_alerts:
+          - exp_labels: {severity: warning, order: "MariaDBDatabase:shop/db", workload_pod: web-0}
+            exp_annotations:
+              summary: Pod web-0 still uses a replaced credential of MariaDBDatabase:shop/db.
+              description: The operator cannot evict the pod, which fails once that credential has expired or is revoked. The order's WorkloadsCurrent condition has the cause.
+              runbook_url: docs/runbook.md#c5c3podnotevicted
       - eval_time: 3m
         alertname: C5C3OrphansNotRevoked
         exp_alerts:

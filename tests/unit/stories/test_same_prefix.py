@@ -243,7 +243,7 @@ def test_order_that_is_rejected_for_retained_data_does_not_keep_its_owner_from_r
 async def test_record_of_a_target_clusters_name_does_not_take_the_prefix(story):
     await story.place("one")
     inputs = await story.world.inputs(story.one)
-    ctx = await run(story.world.steps._writing, inputs)
+    ctx = await run(story.world.steps.writing, inputs)
     on_target = inputs.model_copy(update={"ref": story.one.model_copy(update={"cluster": "edge-1"})})
     await replace(ctx, inputs=on_target).record_cluster()
     assert len(await story.world.leases()) == len(await story.world.name_claims()) == 1
@@ -336,7 +336,7 @@ async def test_step_checks_the_children_itself_if_the_admission_could_not(story)
     await delete_claim(story, winner)
     admitted = await run(story.world.orders.admit, loser)
     inputs = StepInput(ref=loser, order=admitted.order, plane=admitted.plane)
-    guard = (await run(story.world.steps._writing, inputs)).guard
+    guard = (await run(story.world.steps.writing, inputs)).guard
     with pytest.raises(StepObsolete, match="another order has the child prefix"):
         await guard.check()
     assert await holder(story, loser) is None

@@ -368,7 +368,8 @@ def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is
     They come from the first condition that is not True, or from `Ready` if all others are True.
     """
     ready = find_condition(conditions, READY)
-    false_conditions = [condition for condition in conditions if condition.type != READY and condition.status != "True"]
+    counted = (condition for condition in conditions if condition.type not in (READY, status_writer.WORKLOADS_CURRENT))
+    false_conditions = [condition for condition in counted if condition.status != "True"]
     if false_conditions:
         first = false_conditions[0]
         if ready is None or ready.message in _redundant_ready_messages(false_conditions):

@@ -47,6 +47,11 @@ class Permission:
     namespace: str = ""
 
     @property
+    def is_for_eviction(self) -> bool:
+        """True if everything else works without it."""
+        return self.group == "apps" or self.resource.startswith("pods")
+
+    @property
     def attributes(self) -> Object:
         resource, _, sub = self.resource.partition("/")
         return {
@@ -186,7 +191,7 @@ async def on_target(
     results = await check_permissions(
         area, cluster, permissions, None, f"the kubeconfig for {cluster.name}", manifest, remedy
     )
-    if served_namespaces and served_namespaces[0] and all(result.state is CheckState.OK for result in results):
+    if served_namespaces and served_namespaces[0] and all(result.state is not CheckState.FAIL for result in results):
         results += await _namespace_deletion(area, cluster, served_namespaces[0])
     return results
 
@@ -235,9 +240,16 @@ async def check_permissions(
     denied = [permission for permission, allowed in zip(permissions, answers, strict=True) if not allowed]
     if not denied:
         return [ok(area, f"{subject_name} has all {len(permissions)} permissions in {manifest}")]
-    return [
-        fail(area, f"{subject_name} is not allowed to {phrase}", remedy) for phrase in _describe_permissions(denied)
-    ]
+    required = _describe_permissions([permission for permission in denied if not permission.is_for_eviction])
+    results = [fail(area, f"{subject_name} is not allowed to {phrase}", remedy) for phrase in required]
+    if not results:
+        text = (
+            f"{subject_name} cannot evict pods that use a replaced credential, because it is not allowed to"
+            f" {'; '.join(_describe_permissions(denied))}"
+        )
+        advice = f"upgrade the chart with evictPods=true, or apply {manifest}. Otherwise, use Reloader"
+        results.append(warn(area, text, advice))
+    return results
 
 
 def _describe_permissions(permissions: Sequence[Permission]) -> list[str]:

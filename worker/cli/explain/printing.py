@@ -11,12 +11,13 @@ from activities.api.conditions import NOT_ALL_READY, READY
 from activities.api.kinds import CONTROL_PLANE
 from activities.api.order import OrderRef
 from activities.api.plane_spec import describe_quotas
+from activities.api.rotation import CredentialDates
 from activities.api.verdict import DELETING
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients
 from worker.cli.cluster.orders import Order, age, format_time_with_distance
-from worker.cli.cluster.rotations import CredentialDates, describe_expiry
+from worker.cli.cluster.rotations import describe_expiry
 from worker.cli.explain import report, runs
 from worker.cli.explain.children import ExplainedChild
 from worker.cli.explain.report import ExplainedCondition, ExplainReport

@@ -20,6 +20,7 @@ from activities.api.kinds import (
 from activities.api.meta import Condition, Model
 from activities.api.order import OrderRef, plane_of
 from activities.api.removal import ChildLocation
+from activities.api.rotation import CredentialDates, credential_of
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
@@ -28,7 +29,7 @@ from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.cluster.orders import Order, validated_body
-from worker.cli.cluster.rotations import CredentialDates, credential_of, expiry_of_order
+from worker.cli.cluster.rotations import expiry_of_order
 from worker.cli.explain import runs
 from worker.cli.explain.children import (
     ExplainedChild,

@@ -122,7 +122,7 @@ async def lifted(made: str, plane: dict[str, Any] | None, *, deleting: bool = Fa
     environment.info = replace(environment.info, attempt=2)
 
     async def step() -> None:
-        guard = (await Runner(cast(Clusters, clusters))._writing(inputs(made), deleting=deleting)).guard
+        guard = (await Runner(cast(Clusters, clusters)).writing(inputs(made), deleting=deleting)).guard
         assert guard is not None
         await guard.check()
 
@@ -163,8 +163,8 @@ async def test_step_for_an_earlier_rotate_now_writes_nothing(request_now, is_obs
     usual = inputs("MariaDBDatabase")
     revoking = usual.model_copy(update={"order": usual.order.model_copy(update={"replaces": "u/1", "revokes": True})})
     with pytest.raises(StepObsolete, match="newer rotation request") if is_obsolete else nullcontext():
-        await (await run(runner._writing, revoking)).guard.check()
-    await (await run(runner._writing, usual)).guard.check()
+        await (await run(runner.writing, revoking)).guard.check()
+    await (await run(runner.writing, usual)).guard.check()
 
 
 @pytest.mark.parametrize("is_deleted", [True, False])

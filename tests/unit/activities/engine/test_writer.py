@@ -78,9 +78,9 @@ def test_only_the_owners_of_a_write_guard_create_a_writer() -> None:
     assert creators == {"engine/guard.py", "engine/projection.py", "engine/context.py"}
 
 
-def test_only_two_cleanups_skip_the_write_guard() -> None:
+def test_only_three_cleanups_skip_the_write_guard() -> None:
     skipping = modules_with(lambda node, _: isinstance(node, ast.Attribute) and node.attr == "unguarded")
-    assert skipping == {"engine/claims.py", "kinds/mariadbdatabase/steps/revocation.py"}
+    assert skipping == {"engine/claims.py", "kinds/mariadbdatabase/steps/revocation.py", "workloads/steps.py"}
 
 
 @pytest.mark.parametrize("write", WRITES)

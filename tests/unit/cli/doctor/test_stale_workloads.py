@@ -43,7 +43,13 @@ def service(account, **more):
 def pod(started=-5, uses=WHOLE_SECRET, owner="apps/v1 ReplicaSet my-web-5d4f", state="running", **meta):
     owners = [dict(zip(("apiVersion", "kind", "name"), owner.split(" ", 2), strict=False), controller=bool(owner))]
     return {
-        "metadata": {"name": "one", "labels": {"pod-template-hash": "5d4f"}, "ownerReferences": owners, **meta},
+        "metadata": {
+            "name": "one",
+            "uid": "1",
+            "labels": {"pod-template-hash": "5d4f"},
+            "ownerReferences": owners,
+            **meta,
+        },
         "spec": {"containers": [{"name": "proxy"}, {"name": "web", **uses}]},
         "status": {
             "containerStatuses": [

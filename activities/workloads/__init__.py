@@ -1,0 +1,1 @@
+"""Finds the pods that still use a replaced credential, and evicts them."""
