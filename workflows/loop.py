@@ -336,6 +336,9 @@ class OrderWorkflow:
         types = self.kind.condition_types_of(self.order.spec, verdicts)
         # After an error or in a teardown, a missing verdict does not mean that the condition is no longer requested.
         is_complete = bool(outcome.verdicts) and not self.tearing_down
+        removed = self.kind.unrequested_conditions(verdicts) if is_complete else {}
+        if eviction.is_off:
+            removed[conditions.WORKLOADS_CURRENT] = ""
         patch = conditions.compute_status_patch(
             self.order.status,
             self.order.generation,
@@ -345,7 +348,7 @@ class OrderWorkflow:
             note or conditions.first_cause(self.order.status, types, verdicts),
             workflow.now(),
             conditions.PAUSED if self.order.paused else conditions.NOT_ALL_READY,
-            self.kind.unrequested_conditions(verdicts) if is_complete else None,
+            removed,
         )
         if patch is not None:
             version = self.order.resource_version

@@ -118,6 +118,8 @@ class ProvisioningWorkflow(OrderWorkflow):
 
     async def _evict_pods(self, admission: payloads.AdmissionResult, outcome: Outcome) -> EvictionResult | None:
         """Evicts the pods that use a replaced credential if that is due, and only if a restart gives them a new one."""
+        if not self.order.evicts:
+            return EvictionResult(is_off=True)
         unmet = (verdict.type for verdict in outcome.verdicts if not verdict.status)
         if admission.refused or self.order.paused or any(type_ in self.kind.credential_conditions for type_ in unmet):
             return None

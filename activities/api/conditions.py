@@ -77,7 +77,7 @@ def compute_status_patch(
     note                a message for `Ready` about a pause, an error, a teardown or its `first_cause`; it makes `Ready`
                         False
     reason              the reason of `Ready` if it is False
-    removed_conditions  the types of the conditions to remove, each with a status field that is removed too
+    removed_conditions  the types of the conditions to remove, each with a status field that is removed too, or ""
 
     `lastTransitionTime` changes only when a condition's status flips. Foreign conditions are kept. A kind whose only
     condition is `Ready` decides its reason itself.
@@ -101,6 +101,8 @@ def compute_status_patch(
         # column shows the cause, unless that cause is a pause.
         aggregate = updated.pop(READY)
         patch["conditions"] = [aggregate, *updated.values()] if reason == PAUSED else [*updated.values(), aggregate]
+        # This one is never the cause of a failure.
+        patch["conditions"].sort(key=lambda condition: condition["type"] == WORKLOADS_CURRENT)
     return patch or None
 
 

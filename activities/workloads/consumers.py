@@ -7,19 +7,19 @@ binds it again only when the container starts.
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from fnmatch import fnmatchcase
 from itertools import islice
-from pathlib import PurePosixPath
+from posixpath import normpath
 
 from activities.api.kinds import POD, SECRET
 from activities.api.secret import secret_name
 from activities.api.times import parse_rfc3339
-from activities.clients.errors import ClusterError
+from activities.clients.errors import ClusterError, ListTooLarge
 from activities.clients.kube.cluster import ClusterReader, Object
 
 EVICT = "c5c3.io/evict"
@@ -34,12 +34,15 @@ CREDENTIAL_KEYS = frozenset(
 )
 """The keys of delivered Secrets that a rotation changes. Other keys, such as `host`, keep their values."""
 
+_DELIVERED = secret_name("")
 _FINISHED = ("Succeeded", "Failed")
 
-# A tenant writes its pods' specs, so these limit the work for one container.
+# A tenant writes its pods' specs, so these limit the work and the memory for one pod, and for one namespace.
 _MOST_MOUNTS = 50
 _MOST_FILES = 50
+_MOST_CONSUMERS = 100
 _LONGEST_PATH = 255
+_MOST_PODS = 10_000
 
 
 @dataclass(frozen=True)
@@ -123,6 +126,10 @@ async def pods_in(cluster: ClusterReader, namespace: str) -> list[Pod]:
     pods: list[Pod] = []
     async for page in cluster.pages(POD, namespace):
         pods += (_parse(pod) for pod in page["items"] if pod.get("status", {}).get("phase") not in _FINISHED)
+        if len(pods) > _MOST_PODS:
+            raise ListTooLarge(f"listing the pods in {namespace}", f"there are more than {_MOST_PODS}")
+        # Let other activities run between two pages.
+        await asyncio.sleep(0)
     return pods
 
 
@@ -139,7 +146,7 @@ def _parse(pod: Object) -> Pod:
         deleted=parse_rfc3339(meta.get("deletionTimestamp", "")),
         has_opted_out=meta.get("annotations", {}).get(EVICT, "true").strip().lower() != "true",
         ready_since=(parse_rfc3339(ready.get("lastTransitionTime") or "") or created) if ready else None,
-        consumers=tuple(_consumers(pod.get("spec", {}), pod.get("status", {}))),
+        consumers=tuple(islice(_consumers(pod.get("spec", {}), pod.get("status", {})), _MOST_CONSUMERS)),
     )
 
 
@@ -159,17 +166,19 @@ def _consumers(spec: Object, status: Object) -> Iterator[Consumer]:
     statuses = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
     started = {each["name"]: each.get("state", {}).get("running", {}).get("startedAt") for each in statuses}
     files = {each["name"]: list(islice(_credential_files(each), _MOST_FILES)) for each in spec.get("volumes", ())}
+    mounts_left = _MOST_MOUNTS
     for container in (*spec.get("initContainers", ()), *spec.get("containers", ())):
         if not (start := parse_rfc3339(started.get(container["name"]) or "")):
             continue
-        for secret in _secrets_in_environment(container):
-            yield Consumer(secret, start)
+        found: set[tuple[str, str | None]] = {(name, None) for name in _secrets_in_environment(container)}
         mounts = (each for each in container.get("volumeMounts", ()) if files.get(each["name"]))
-        for mount in islice(mounts, _MOST_MOUNTS):
+        for mount in islice(mounts, mounts_left):
+            mounts_left -= 1
             pattern = _sub_path_pattern(mount, container)
-            yield from (
-                Consumer(secret, start, key) for secret, key, path in files[mount["name"]] if _is_within(path, pattern)
-            )
+            found |= {(secret, key) for secret, key, path in files[mount["name"]] if _is_within(path, pattern)}
+        for secret, key in sorted(found, key=str):
+            if secret.endswith(_DELIVERED):
+                yield Consumer(secret, start, key)
 
 
 def _secrets_in_environment(container: Object) -> set[str]:
@@ -187,8 +196,8 @@ def _credential_files(volume: Object) -> Iterator[tuple[str, str, str]]:
         files = [(item["key"], item["path"]) for item in source.get("items", ())] or [
             (key, key) for key in CREDENTIAL_KEYS
         ]
-        if secret.endswith(secret_name("")):
-            yield from ((secret, key, path[:_LONGEST_PATH]) for key, path in files if key in CREDENTIAL_KEYS)
+        if secret.endswith(_DELIVERED):
+            yield from ((secret, key, normpath(path[:_LONGEST_PATH])) for key, path in files if key in CREDENTIAL_KEYS)
 
 
 def _sub_path_pattern(mount: Object, container: Object) -> str:
@@ -196,14 +205,16 @@ def _sub_path_pattern(mount: Object, container: Object) -> str:
 
     For a mount of the whole volume, it returns `.`, which matches no file.
     """
-    path = mount.get("subPath", "")
+    path: str = mount.get("subPath", "")
     if expression := mount.get("subPathExpr", "")[:_LONGEST_PATH]:
         values = {variable["name"]: variable.get("value", "*") for variable in container.get("env", ())}
         path = re.sub(r"\$\(([^)]+)\)", lambda match: values.get(match[1], "*")[:_LONGEST_PATH], expression)
-    return str(PurePosixPath(path[:_LONGEST_PATH]))
+    return normpath(path[:_LONGEST_PATH])
 
 
 def _is_within(path: str, pattern: str) -> bool:
-    """True if the pattern matches the file or one of its directories."""
-    file = str(PurePosixPath(path))
-    return fnmatchcase(file, pattern) or fnmatchcase(file, f"{pattern}/*")
+    """True if the pattern may match the file or one of its directories. Text between two `*` is not compared."""
+    head, star, _ = pattern.partition("*")
+    if not star:
+        return f"{path}/".startswith(f"{pattern}/")
+    return path.startswith(head) and f"{pattern.rpartition('*')[2]}/" in f"{path.removeprefix(head)}/"

@@ -20,6 +20,7 @@ from activities.workloads.replacements import EvictionResult, Replacement
 
 _PATIENCE = timedelta(minutes=5)
 """After this time, a replacement that is not available counts as an obstacle."""
+_TOTAL_PATIENCE = timedelta(hours=2)
 _SHORTEST_PAUSE = timedelta(seconds=3)
 _LONGEST_PAUSE = timedelta(minutes=10)
 _MOST_NAMED = 5
@@ -99,8 +100,11 @@ def report(
     if not waits:
         return EvictionResult(verdict=replacement.verdict(replacements.CURRENT, "No running pod uses {}."))
     latest_progress = max(due, *(wait.since or due for _, wait in waits))
-    again_at = now + min(max(_SHORTEST_PAUSE, (now - latest_progress) / 4), _LONGEST_PAUSE)
+    # The pause also grows with the total time, because a cluster can report progress forever.
+    again_at = now + min(max(_SHORTEST_PAUSE, (now - latest_progress) / 4, (now - due) / 30), _LONGEST_PAUSE)
     blocked = [(workload, wait) for workload, wait in waits if wait.since is None or now - wait.since > _PATIENCE]
+    if not blocked and now - due > _TOTAL_PATIENCE:
+        blocked = list(waits)
     if not blocked:
         verdict = replacement.verdict(replacements.EVICTING, "The pods that use {} are being evicted, one at a time.")
         return EvictionResult(verdict=verdict, again_at=again_at)

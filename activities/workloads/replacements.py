@@ -14,11 +14,13 @@ from typing import Any
 
 from activities.api.conditions import READY, WORKLOADS_CURRENT
 from activities.api.declaration import OrderKind
+from activities.api.kinds import MARIADB_DATABASE
 from activities.api.meta import Model
 from activities.api.payloads import Activity, ObservedOrder
 from activities.api.rotation import Schedule, application_credential_of, credential_of
 from activities.api.times import parse_rfc3339, rfc3339
 from activities.api.verdict import Verdict
+from activities.delivery.secret import DELIVERY_READY
 
 CURRENT = "NoReplacedCredentials"
 EVICTING = "Evicting"
@@ -35,10 +37,14 @@ _POD = re.compile(r"Pod ([-.a-z0-9]{1,253}) ")
 
 
 class EvictionResult(Model):
-    """The condition `WorkloadsCurrent`, or None to leave it unchanged, and the time of the next check."""
+    """The condition `WorkloadsCurrent`, or None to leave it unchanged, and the time of the next check.
+
+    is_off  eviction is turned off or not permitted, so the condition is removed
+    """
 
     verdict: Verdict | None = None
     again_at: datetime | None = None
+    is_off: bool = False
 
 
 EVICT_PODS = Activity("evict_pods", EvictionResult)
@@ -111,12 +117,16 @@ def pending_replacement(kind: OrderKind, order: ObservedOrder, now: datetime) ->
     condition = _condition(status, WORKLOADS_CURRENT)
     match = _REPLACED.search(condition.get("message", ""))
     checked = parse_rfc3339(match[1]) if match else None
+    if checked and checked > at:
+        # The status is forged, or comes from a backup.
+        checked = None
     is_this = checked == at.replace(microsecond=0)
     if is_this and condition.get("status") == "True":
         return None
     if is_this and condition.get("reason") in (EVICTING, NOT_EVICTED):
-        return Replacement(at, None, parse_rfc3339(condition.get("lastTransitionTime", "")) or at)
-    if "credentialsRefreshedAt" not in status:
+        began_at = parse_rfc3339(condition.get("lastTransitionTime", "")) or at
+        return Replacement(at, None, began_at if at <= began_at <= now else at)
+    if kind.resource != MARIADB_DATABASE:
         return Replacement(at, min(grace_periods(status), default=None))
     return _replaced_lease(kind, order, at, None if is_this else checked, now)
 
@@ -126,7 +136,8 @@ def _replaced_lease(
 ) -> Replacement | None:
     """A database credential has a fixed lifetime. `previous` is when the replaced one was issued, if that is known."""
     lifetime = kind.lifetime(order.spec, order.status) if kind.lifetime else None
-    assert lifetime is not None, "every issued database credential expires"
+    if lifetime is None:
+        return None
     duration = lifetime.expires_at - at
     revoked_up_to = parse_rfc3339(order.status.get("credentialsRevokedUpTo") or "")
     if revoked_up_to and revoked_up_to >= (previous or at - duration):
@@ -142,6 +153,12 @@ def _replaced_lease(
         return Replacement(at, None)
     usual_end = at + (lifetime.expires_at - lifetime.replace_at)
     return Replacement(at, min(usual_end, previous + duration) if previous else usual_end)
+
+
+def delivered_by(replacement: Replacement, status: Mapping[str, Any]) -> datetime:
+    """Returns the latest time at which the Secret can have received the new credential, given that it has it."""
+    recovered = parse_rfc3339(_condition(status, DELIVERY_READY).get("lastTransitionTime", ""))
+    return max(replacement.at + _RETRY, recovered or replacement.at)
 
 
 def unevicted_pod(status: Mapping[str, Any]) -> str | None:

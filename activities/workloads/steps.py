@@ -23,7 +23,7 @@ from activities.engine.runner import StepRunner
 from activities.workloads import decide
 from activities.workloads.consumers import ReplacedSecret, last_write, pods_in
 from activities.workloads.decide import Wait, Workload
-from activities.workloads.replacements import EVICT_PODS, EvictionResult, pending_replacement
+from activities.workloads.replacements import EVICT_PODS, EvictionResult, delivered_by, pending_replacement
 
 _MOST_WORKLOADS = 25
 """One activity handles at most this many, so that it ends before its deadline."""
@@ -52,11 +52,14 @@ class PodEvictor:
             written = await last_write(ctx.order_cluster, namespace, name)
             if (due := replacement.due_at(written)) > now:
                 return EvictionResult(again_at=due)
-            secret = ReplacedSecret(name, inputs.order.status.get("secretKeys") or (), replacement.at, written)
+            status = inputs.order.status
+            # A container that started between the replacement and its delivery has the previous credential too.
+            replaced = delivered_by(replacement, status) if written else replacement.at
+            secret = ReplacedSecret(name, status.get("secretKeys") or (), replaced, written)
             try:
                 workloads = decide.stale_workloads(await pods_in(ctx.order_cluster, namespace), secret)
             except ClusterError as error:
-                return EvictionResult() if error.status == 403 else replacement.unchecked(error, now)
+                return EvictionResult(is_off=True) if error.status == 403 else replacement.unchecked(error, now)
             try:
                 waits = await _evict(ctx, secret, workloads, now)
             except ClusterError as error:

@@ -21,7 +21,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from activities.api.controlplane import ADMIN_CREDENTIAL_READY
-from activities.api.kinds import CONTROL_PLANE
+from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT
 from activities.api.meta import find_condition
 from activities.api.order import OrderRef
 from activities.keystone import korc
@@ -109,7 +109,14 @@ class PeriodicResyncs:
             # A resync would try the rejected password again, and Keystone could lock the user out.
             return False
         # Requiring Ready also excludes paused, frozen and revoked orders.
-        return index.is_ready(ref)
+        return index.is_ready(ref) or self._has_quotas(ref)
+
+    def _has_quotas(self, ref: OrderRef) -> bool:
+        """True for a project whose quotas a resync corrects, whatever state its tenant has put the order in."""
+        plane = self._index.plane(ref)
+        views = self._index.planes.get(plane) if plane and ref.kind == KEYSTONE_PROJECT.kind else None
+        entry = views.assignment(ref) if views and not views.plane.paused else None
+        return entry is not None and bool(entry.quota_services)
 
     def _is_admin_rejected(self, plane: Plane) -> bool:
         views = self._index.planes.get(plane)

@@ -165,7 +165,7 @@ def _named(**fields: Rule) -> Items:
 
 _KEY_TO_PATH = Fields({"key": _OPAQUE, "path": _ANY_TEXT}, required={"key": "", "path": ""})
 _SECRET_SOURCE = Fields(
-    {"name": _ANY_TEXT, "secretName": _ANY_TEXT, "key": _OPAQUE, "items": Items(_KEY_TO_PATH, most=UNLIMITED)}
+    {"name": _OPAQUE, "secretName": _OPAQUE, "key": _OPAQUE, "items": Items(_KEY_TO_PATH, most=UNLIMITED)}
 )
 _CONTAINERS = _named(
     env=_named(value=_ANY_TEXT, valueFrom=Fields({"secretKeyRef": _SECRET_SOURCE})),

@@ -29,19 +29,21 @@ async def test_quotas_are_set_before_the_first_status_and_leave_no_trace_once_re
         assert world.condition("Ready")["status"] == "True"
 
 
-async def test_failure_makes_the_order_not_ready_and_is_retried_without_a_poll(serve):
+async def test_failure_makes_the_order_not_ready_and_shows_its_cause_until_the_retry(serve):
     world = QuotaWorld("retried")
     retry = datetime.now(UTC) + timedelta(minutes=10)
     world.faults = {1: Verdict(type="QuotasReady", status=False, reason="QuotasError", message="Down.", until=retry)}
     async with serve(world) as flow:
         await flow.send_signal()
-        await flow.idle(1)
+        await flow.settled()
+        (wait,) = await flow.waits()
+        assert (wait.summary, wait.is_backoff, 590 < wait.every <= 600) == ("QuotasError: Down.", True, True)
         assert world.reasons == ("Done", "QuotasError")
         assert world.condition("Ready")["message"] == "QuotasReady is False (QuotasError): Down."
         world.faults = {}
         await flow.pass_time(minutes=11)
         await flow.idle(2)
-        assert (world.condition("Ready")["status"], world.count("settle")) == ("True", 0)
+        assert (world.condition("Ready")["status"], world.count("admit")) == ("True", 2)
 
 
 async def test_condition_stays_during_an_error_and_a_blocked_deletion(serve):

@@ -147,7 +147,7 @@ async def test_malformed_siblings_stop_no_step_and_no_teardown(story, part):
 
     for ref in (KEY, ANNS_ROLE):
         await story.world.delete(ref)
-    await story.run(KEY, ANNS_ROLE, count=12)
+    await story.run(KEY, ANNS_ROLE, count=14)
     assert await story.world.find(KEY) is None
     if await story.world.find(ANNS_ROLE):
         assert "'unused'. Delete them first." in (await reported(story, ANNS_ROLE))[1]

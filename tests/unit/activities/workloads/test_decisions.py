@@ -56,6 +56,9 @@ REFRESHED = {"credentialsRefreshedAt": at(0)}
         (CREDENTIAL, ROTATED, (checked(0, replacements.EVICTING),), timedelta()),
         (CREDENTIAL, ROTATED, (checked(-1, replacements.EVICTING),), 5 * MINUTE),
         ("RabbitMQVhost", IN_GRACE, (), 12 * HOUR),
+        ("RabbitMQVhost", {**IN_GRACE, **REFRESHED}, (), 12 * HOUR),
+        (DATABASE, ROTATED, (), None),
+        (DATABASE, REFRESHED, ({**checked(0), "message": "a credential from before 9999-12-31T23:59:59Z"},), 12 * HOUR),
         ("KeystoneUser", {"passwordGeneration": 2, "lastPasswordRotation": at(0)}, (), 5 * MINUTE),
         (DATABASE, REFRESHED, (checked(-24),), 12 * HOUR),
         (DATABASE, REFRESHED, (checked(-44),), 2 * HOUR),
@@ -132,3 +135,24 @@ def test_status_names_a_pod_once_waiting_has_not_helped(since, named):
     result = decide.report(Replacement(T0, None), [(workload, decide.Wait("of {} this", since))], NOW, NOW)
     assert unevicted_pod({"conditions": [result.verdict.model_dump()]}) == named
     assert (result.verdict.status, result.again_at > NOW) == (False, True)
+
+
+def test_evictions_that_never_finish_slow_down_and_are_reported():
+    (workload,) = decide.stale_workloads([pod("a")], SECRET)
+    result = decide.report(Replacement(T0, None), [(workload, decide.Wait("it is starting", NOW))], T0, NOW)
+    assert (result.verdict.reason, result.again_at) == (replacements.NOT_EVICTED, NOW + 10 * MINUTE)
+
+
+def test_pod_with_many_containers_and_mounts_has_a_limited_summary():
+    items = [{"key": "password", "path": f"file{number}"} for number in range(50)]
+    mounts = [{"name": "all", "subPathExpr": "$(ANY)"}] * 50
+    names = list(map(str, range(500)))
+    containers = [
+        {"name": name, "volumeMounts": mounts, "envFrom": [{"secretRef": {"name": SECRET.name}}]} for name in names
+    ]
+    spec = {
+        "containers": containers,
+        "volumes": [{"name": "all", "secret": {"secretName": SECRET.name, "items": items}}],
+    }
+    status = {"containerStatuses": [{"name": name, "state": {"running": {"startedAt": at(-1)}}} for name in names]}
+    assert len(_parse({"metadata": {"name": "a", "uid": "a"}, "spec": spec, "status": status}).consumers) == 100
