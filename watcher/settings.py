@@ -25,6 +25,9 @@ class WatcherSettings(ConnectionSettings):
     orphan_seconds: int = Field(
         600, ge=5, description="how long an order's child objects may be without it before their access is revoked"
     )
+    evict_pods: bool = Field(
+        True, description="whether pods with a replaced credential are evicted; use the same value as for the worker"
+    )
     backup: bool = Field(
         True,
         description=(

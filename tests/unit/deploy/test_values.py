@@ -18,15 +18,15 @@ OWN = {
     # Set for both programs, or by a value of its own.
     "worker": {
         "operator_namespace", "deployment_name", "build_id", "service_account_token_file", "backup",
-        "planes_openbao_url",
+        "evict_pods", "planes_openbao_url",
     },
-    "watcher": {"operator_namespace", "leader_election", "backup", "planes_openbao_url"},
+    "watcher": {"operator_namespace", "leader_election", "backup", "evict_pods", "planes_openbao_url"},
 }  # fmt: skip
 FREE = {
     "global", "imagePullSecrets", "annotations", "labels", "resources", "metricsFrom", "extraEnv", "extraVolumes",
     "extraVolumeMounts", "podAnnotations", "podLabels", "nodeSelector", "tolerations", "affinity", "priorityClassName",
     "peopleRoles", "serveCredentialRotations", "commonLabels", "topologySpreadConstraints", "standalone", "ui",
-    "resync", "acceptedRoles", "acceptedTrustees", "protectFinalizers",
+    "resync", "acceptedRoles", "acceptedTrustees", "protectFinalizers", "evictPods",
 }  # fmt: skip
 """Values that may be null, because they are only copied, have a default in their template, or serve one mode."""
 LIMITS = {"minimum": "minimum", "maximum": "maximum", "exclusiveMinimum": "exclusiveMinimum"}
