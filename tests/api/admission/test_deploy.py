@@ -26,7 +26,13 @@ SERVED = {"": {"get", "list", "watch", "update"}, "status": {"patch"}, "finalize
 """The verbs for an order, by subresource."""
 
 # (group, resource, subresource, namespace): the verbs that are allowed there. Everything else must be refused.
+EVICTION = {
+    ("", "pods", "", ANY): {"list"},
+    ("", "pods", "eviction", ANY): {"create"},
+    **{("apps", plural, "", ANY): {"get"} for plural in ("deployments", "replicasets", "statefulsets", "daemonsets")},
+}
 MANAGEMENT: dict[tuple[str, str, str, str], set[str]] = {
+    **EVICTION,
     **{("c5c3.io", plural, sub, ANY): verbs for plural in (*ORDERS, SERVICES) for sub, verbs in SERVED.items()},
     ("c5c3.io", ROTATIONS, "", ANY): {"get", "list", "watch"},
     ("c5c3.io", ROTATIONS, "status", ANY): {"patch"},
@@ -78,6 +84,7 @@ MANAGEMENT: dict[tuple[str, str, str, str], set[str]] = {
 
 # The target cluster holds orders, their delivered Secrets, and databases if Keystone is placed there.
 TARGET: dict[tuple[str, str, str, str], set[str]] = {
+    **EVICTION,
     **{("c5c3.io", plural, sub, ANY): verbs for plural in ORDERS for sub, verbs in SERVED.items()},
     ("c5c3.io", "keystoneservices", "", ANY): set(),
     ("c5c3.io", "controlplanes", "", ANY): set(),

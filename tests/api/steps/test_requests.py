@@ -44,7 +44,7 @@ async def test_a_reconciliation_that_changes_nothing_reads_each_object_once_and_
     assert len({one.uri for one in asked}) == len(asked)
 
 
-async def test_teardown_proves_keystone_deletes_the_project_and_then_releases_the_order(world: World) -> None:
+async def test_teardown_deletes_the_project_confirms_that_and_then_releases_the_order(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     await world.delete(ref)
@@ -58,6 +58,8 @@ async def test_teardown_proves_keystone_deletes_the_project_and_then_releases_th
     assert removal.remaining == ()
     assert await world.find(ref) is None
     assert [f"{one.verb} {one.resource}" for one in asked if one.verb in WRITES] == [
-        "create domains", "delete projects", "delete domains", "create events", "deletecollection leases",
-        "update keystoneprojects",
+        "patch projects", "delete projects",  # the record, and the project
+        "create domains", "create projects", "delete domains", "create domains",  # the search between two proofs
+        "delete projects", "delete domains", "delete projects",
+        "create events", "deletecollection leases", "update keystoneprojects",
     ]  # fmt: skip

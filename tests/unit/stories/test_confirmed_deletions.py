@@ -155,3 +155,13 @@ async def test_after_restore_cancels_a_deletion_that_the_backup_had_recorded(sto
     await story.after_restore()
     users = (await story.admin.list(KORC_USER, story.plane))["items"]
     assert not any(confirmation.DELETES in (each["metadata"].get("annotations") or {}) for each in users)
+
+
+@story_test
+async def test_user_and_project_are_not_deleted_before_the_roles_whose_proof_is_slow(story):
+    ref = await provisioned(story, service)
+    story.korc.stalled = {"Domain"}
+    await story.world.delete(ref)
+    await story.turns(4, 1)
+    deleting = {live["kind"] for live in story.admin.objects.values() if "deletionTimestamp" in live["metadata"]}
+    assert (names(story, "user-deleted-probe") != [], deleting & {"User", "Project"}) == (True, set())
