@@ -38,7 +38,8 @@ def install_command(
         install += ["--serve", serve]
     if operator_namespace != "c5c3-system":
         install += ["--operator-namespace", operator_namespace]
-    apply = ["kubectl", *cluster_options, "apply", "--server-side"]
+    # With any other field manager, Helm 4 could not upgrade the objects after it has adopted them.
+    apply = ["kubectl", *cluster_options, "apply", "--server-side", "--field-manager=helm"]
     if force:
         apply.append("--force-conflicts")
     return f"{shlex.join([*install, *cluster_options])} | {shlex.join(apply)} -f -"

@@ -16,7 +16,7 @@ from tests.support.stack.stage import condition, unique, until
 
 pytestmark = pytest.mark.timeout(300)
 
-GRACE = {"gracePeriod": "12s"}
+GRACE = {"gracePeriod": "40s"}
 
 
 class Workloads:

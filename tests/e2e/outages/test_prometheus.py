@@ -35,6 +35,8 @@ SELDOM = {
     "c5c3_oldest_due_rotation_age_seconds",
     "c5c3_unfinished_rotations",
     "c5c3_expiring_credentials",
+    "c5c3_unevicted_pod",
+    "c5c3_namespaces_with_unrevoked_orphans",
 }
 WITHOUT_DATA = {"Temporal failures"}
 

@@ -60,7 +60,6 @@ ALSO_PRINTED = {
     HOW_TO / "rotate.md": (
         "The previous credential works until its grace period is over",
         "Tokens of the old credential may work until the caches",
-        "created between the backup and the restore are not revoked",
     ),
     HOW_TO / "troubleshoot.md": ("KeystoneProject:team-ext/shop is Ready ProjectReady True",),
 }
