@@ -238,7 +238,8 @@ def next_wait(
     backoff = _with_progress(result, backoff, now, wake_cause)
     if not delays and result.retry_at:
         # The timer alone would do, but the Temporal UI shows a cause and a next attempt only for a failing activity.
-        return NextWait(max(1.0, (result.retry_at - now).total_seconds()), is_backoff=True), backoff
+        # It ends after the timer, so that the two do not cause one reconciliation each.
+        return NextWait(max(0.0, (result.retry_at - now).total_seconds()) + 5, is_backoff=True), backoff
     if not delays:
         # Nothing needs polling, so wait for a signal or a scheduled time.
         return NextWait(), backoff

@@ -87,11 +87,13 @@ async def test_slow_rebuild_of_a_target_cluster_by_the_manual_revokes_nothing(re
             await strip(*it.team.orders)
             await it.replace()
             await asyncio.sleep(3 * GRACE)
+            assert all([await it.team.user.logs_in(password), await it.team.credential.logs_in(credential)])
             await asyncio.gather(*(order.place() for order in it.team.orders))
             await shell.run(hand_over.replace("edge-1", TARGET))
         finally:
             await shell.run(unpause)
         await ready(*it.team.orders)
-        assert await lockouts(real_stack) == []
-        assert all([await it.team.user.logs_in(password), await it.team.credential.logs_in(credential)])
+        assert await it.team.credential.logs_in()
+        events = await kube.items(real_stack.stack, "management", "events", "openstack")
+        assert [each for each in events if each["reason"] == "RevokedOrphan" and it.name in each["message"]] == []
         await deleted(*it.team.orders)

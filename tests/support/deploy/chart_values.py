@@ -81,6 +81,5 @@ ENCRYPTED: Object = {"encryption": {"secretName": "payload-keys", "activeKey": "
 PLANES: Object = {
     "planes": {"serve": ["my-cloud", "other"], "openBaoURL": "https://openbao.example:8200"},
     "backup": {"enabled": False},
-    "evictPods": False,
 }
 SOME: Object = {"assignedNamespaces": ["team-a", "team-b"], "keystoneNamespaces": ["openstack"]}

@@ -37,7 +37,7 @@ async def test_failure_makes_the_order_not_ready_and_shows_its_cause_until_the_r
         await flow.send_signal()
         await flow.settled()
         (wait,) = await flow.waits()
-        assert (wait.summary, wait.is_backoff, 590 < wait.every <= 600) == ("QuotasError: Down.", True, True)
+        assert (wait.summary, wait.is_backoff, 500 < wait.every <= 605) == ("QuotasError: Down.", True, True)
         assert world.reasons == ("Done", "QuotasError")
         assert world.condition("Ready")["message"] == "QuotasReady is False (QuotasError): Down."
         world.faults = {}

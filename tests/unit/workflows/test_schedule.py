@@ -95,4 +95,4 @@ def test_polls_become_rarer_the_longer_an_order_waits(waited, seconds):
 
 def test_retry_at_a_date_waits_in_the_failing_activity_so_that_the_ui_shows_its_cause():
     failing = Verdict(type="A", status=False, reason="QuotasError", message="", until=after(40))
-    assert next_wait(ReconcileResult(verdicts=(failing,)), Backoff(), NOW)[0] == NextWait(40, is_backoff=True)
+    assert next_wait(ReconcileResult(verdicts=(failing,)), Backoff(), NOW)[0] == NextWait(45, is_backoff=True)
