@@ -164,7 +164,8 @@ def install(serve: Sequence[Sequence[str]], **given: Any) -> None:
     `kubectl delete`, which would delete every order.
 
     \b
-    c5c3-orders install --serve my-cloud | kubectl apply --server-side --field-manager=helm -f -
+    c5c3-orders install --serve my-cloud |
+        kubectl apply --server-side --field-manager=helm -f -
     """
     from worker.cli.manifests import install as manifests_install
 
