@@ -49,6 +49,11 @@ def first_cause(live: Mapping[str, Any], types: Sequence[str], verdicts: Sequenc
     return ""
 
 
+def stored_condition(status: Mapping[str, Any], type_: str) -> Mapping[str, Any]:
+    """Returns the status's condition of this type, or an empty mapping."""
+    return next((each for each in status.get("conditions") or () if each.get("type") == type_), {})
+
+
 def is_reported_true(status: Mapping[str, Any], type_: str) -> bool:
     """True if this condition is True in the status, at any generation."""
     return any(each.get("type") == type_ and each.get("status") == "True" for each in status.get("conditions") or ())

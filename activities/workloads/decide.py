@@ -108,7 +108,8 @@ def report(
     if not blocked:
         verdict = replacement.verdict(replacements.EVICTING, "The pods that use {} are being evicted, one at a time.")
         return EvictionResult(verdict=verdict, again_at=again_at)
-    (first, wait), *_ = blocked = sorted(blocked, key=lambda each: each[0].stale[0].name)
+    blocked.sort(key=lambda each: each[0].stale[0].name)
+    first, wait = blocked[0]
     message = (
         f"Pod {first.stale[0].name} still uses {{}}, and is not evicted, because {wait.cause.rstrip('.')}. It fails"
         " once that credential has expired or is revoked, unless it is restarted."

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from activities.api.conditions import READY, WORKLOADS_CURRENT
+from activities.api.conditions import READY, WORKLOADS_CURRENT, stored_condition
 from activities.api.declaration import OrderKind
 from activities.api.kinds import MARIADB_DATABASE
 from activities.api.meta import Model
@@ -28,9 +28,10 @@ NOT_EVICTED = "PodsNotEvicted"
 NOT_CHECKED = "PodsNotChecked"
 
 HEAD_START = timedelta(minutes=5)
-"""If the previous credential has ended already, a tool such as Reloader has this long to restart the pods."""
+"""If the previous credential no longer works, a tool such as Reloader has this long to restart the pods."""
 _FIRST_ISSUE = timedelta(minutes=2)
 """A database credential has no number. One that is issued this soon after its order was created is the first."""
+_USUAL_DELIVERY = timedelta(minutes=1)
 _RETRY = timedelta(minutes=1)
 _REPLACED = re.compile(r"a credential from before (\S{20})")
 _POD = re.compile(r"Pod ([-.a-z0-9]{1,253}) ")
@@ -114,7 +115,7 @@ def pending_replacement(kind: OrderKind, order: ObservedOrder, now: datetime) ->
     at = replaced_at(order.spec, status, None) if order.evicts and kind.delivers_secret else None
     if at is None:
         return None
-    condition = _condition(status, WORKLOADS_CURRENT)
+    condition = stored_condition(status, WORKLOADS_CURRENT)
     match = _REPLACED.search(condition.get("message", ""))
     checked = parse_rfc3339(match[1]) if match else None
     if checked and checked > at:
@@ -146,7 +147,7 @@ def _replaced_lease(
         return None
     if order.created and at - order.created < duration:
         previous = previous or order.created
-    ready = _condition(order.status, READY)
+    ready = stored_condition(order.status, READY)
     ready_since = parse_rfc3339(ready.get("lastTransitionTime", "")) if ready.get("status") == "True" else now
     if ready_since and at <= ready_since < at + _FIRST_ISSUE:
         # The order became Ready with this credential, so the previous one had stopped working.
@@ -157,18 +158,14 @@ def _replaced_lease(
 
 def delivered_by(replacement: Replacement, status: Mapping[str, Any]) -> datetime:
     """Returns the latest time at which the Secret can have received the new credential, given that it has it."""
-    recovered = parse_rfc3339(_condition(status, DELIVERY_READY).get("lastTransitionTime", ""))
-    return max(replacement.at + _RETRY, recovered or replacement.at)
+    recovered = parse_rfc3339(stored_condition(status, DELIVERY_READY).get("lastTransitionTime", ""))
+    return max(replacement.at + _USUAL_DELIVERY, recovered or replacement.at)
 
 
 def unevicted_pod(status: Mapping[str, Any]) -> str | None:
     """Returns the first pod that the status names as not evicted, "" if pods cannot be checked, and else None."""
-    condition = _condition(status, WORKLOADS_CURRENT)
+    condition = stored_condition(status, WORKLOADS_CURRENT)
     if condition.get("reason") not in (NOT_EVICTED, NOT_CHECKED):
         return None
     match = _POD.match(str(condition.get("message")))
     return match[1] if match else ""
-
-
-def _condition(status: Mapping[str, Any], type_: str) -> Mapping[str, Any]:
-    return next((each for each in status.get("conditions") or () if each.get("type") == type_), {})

@@ -337,7 +337,7 @@ class Generations(OverlappingRotation):
         if self.terms.names_roles:
             return False
         removed = self.live_roles.difference(self.terms.roles, self.terms.missing_roles)
-        return bool(self.terms.roles - self.live_roles or removed - self._returning_roles)
+        return bool(self.new_roles or removed - self._returning_roles)
 
     @property
     def _returning_roles(self) -> set[str]:

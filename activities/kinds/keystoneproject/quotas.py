@@ -168,7 +168,8 @@ class QuotaPlan:
     @property
     def urls(self) -> dict[str, str]:
         """The URLs of the services with unconfirmed values."""
-        return {service: url for service, url in self.all_urls.items() if service in self.unconfirmed}
+        unconfirmed = self.unconfirmed
+        return {service: url for service, url in self.all_urls.items() if service in unconfirmed}
 
     def differences(self, reported: Mapping[str, Mapping[str, QuotaUsage] | str]) -> QuotaValues:
         """Returns the reported limits of the wanted keys that differ from the record. An error reports nothing."""
