@@ -9,10 +9,6 @@ from tests.support.stack.services import SECRETS, catalog
 from tests.support.stack.stage import CHILDREN
 
 
-async def roles_of(credential):
-    return {each["name"] for each in (await credential.logs_in())["roles"]}
-
-
 @pytest.mark.row("R14")
 async def test_credential_gains_a_role_assigned_later_and_loses_a_withdrawn_role(tenants):
     tenant = tenants()
@@ -25,11 +21,11 @@ async def test_credential_gains_a_role_assigned_later_and_loses_a_withdrawn_role
     member = tenant.order("KeystoneRoleAssignment", f"{tenant.name}-member", **tenant.pair, role="member")
     await tenant.ready(member)
     await tenant.credential.ready_with(credentialGeneration=2)
-    assert await roles_of(tenant.credential) == {"member", "reader"}
+    assert await tenant.credential.token_roles() == {"member", "reader"}
 
     await member.delete()
     await member.gone()
-    assert await roles_of(tenant.credential) == {"reader"}
+    assert await tenant.credential.token_roles() == {"reader"}
     await tenant.role.delete()
     await tenant.role.reads("AssignmentReady", "ReferencedByApplicationCredentials")
     assert (await tenant.credential.status())["credentialGeneration"] == 2

@@ -169,6 +169,10 @@ class Ordered(Placed):
         """The token for these values, by default the delivered ones. None if Keystone refuses."""
         return await self.stage.keystone.login_with((values or await self.delivered())["clouds.yaml"])
 
+    async def token_roles(self) -> set[str]:
+        """The roles of a token for the delivered values. Empty if Keystone refuses."""
+        return {role["name"] for role in (await self.logs_in() or {}).get("roles", ())}
+
     async def stored(self, part: str = "data") -> Object | None:
         """The order's entry in OpenBao: "data", or "metadata" with every version."""
         leaf = "credentials" if self.kind == "KeystoneUser" else "application-credential"
