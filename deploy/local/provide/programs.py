@@ -34,12 +34,6 @@ FLAGS = ("-trimpath", "-buildvcs=false", "-mod=readonly", "-gcflags=all=-dwarf=f
 # both. Of several patterns that match a package, the last one counts.
 UNOPTIMIZED = ("-gcflags=all=-dwarf=false -l", "-gcflags=k8s.io/...=-dwarf=false -l -N", "-gcflags=std=-dwarf=false")
 VERSION = "k8s.io/component-base/version"
-# Without a cluster to ask, Helm takes charts to be for the version of Kubernetes that it was built for.
-HELM_KUBERNETES = " ".join(
-    f"-X helm.sh/helm/v3/pkg/{package}.k8sVersion{part}"
-    for package in ("chartutil", "lint/rules")
-    for part in ("Major=1", "Minor=37")
-)
 # No build begins with less free space. `preflight` checks the space for all of them.
 DISK_WANTED = 1024**3
 # Seconds per package on two cores, including downloads and the parts that start meanwhile.
@@ -155,15 +149,14 @@ PROGRAMS = {
     "reloader": Program("reloader", "github.com/stakater/Reloader", packages=600),
     "helm": Program(
         "helm",
-        "helm.sh/helm/v3/cmd/helm",
-        f"-s -w {HELM_KUBERNETES}",
+        "helm.sh/helm/v4/cmd/helm",
         packages=964,
         published=Published(
-            "kubernetes-helm=3.19.0=h519d9b9_0",
+            "kubernetes-helm=4.2.0=h519d9b9_0",
             "bin/helm",
-            "b39f2235d3b0d09db7252269044796d8d0400655b23808538688261e46671eb7",
+            "8101057a541c4e16ef20c83f0f4422ee36b4675219a3284125c28af66bec03ba",
         ),
-        installed=Installed("helm version --short", (3, 17), (4, 0)),
+        installed=Installed("helm version --short", (4, 0), (5, 0)),
     ),
 }
 OF_A_CLUSTERED_STACK = tuple(name for name, program in PROGRAMS.items() if program.module == "temporal")

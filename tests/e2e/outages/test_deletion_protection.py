@@ -11,7 +11,7 @@ import yaml
 
 from activities.api.requests import DELETION_PROTECTION
 from deploy.local import kube
-from deploy.local.provide import helm4
+from deploy.local.provide import helm3
 from tests import ROOT
 from tests.support import command_line
 from tests.support.deploy import recipes
@@ -108,7 +108,7 @@ async def release(real_stack, admin, cluster_admin, helm, helm_version, tmp_path
         ORDERS: yaml.safe_dump_all(bodies),
     }
     recipes.save(tmp_path, chart)
-    (tmp_path / "helm").symlink_to(await helm4.provide(real_stack.stack.home) if helm_version == 4 else helm.program)
+    (tmp_path / "helm").symlink_to(await helm3.provide(real_stack.stack.home) if helm_version == 3 else helm.program)
 
     async with editor(real_stack, namespace, cluster=cluster) as login:
         made = Release(namespace, place, [*team, *others], Shell(real_stack, tmp_path, **login))
