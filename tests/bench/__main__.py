@@ -25,7 +25,7 @@ from typing import Any
 
 from deploy.local import stack
 from deploy.local.part import PartError, Stack
-from tests.bench import against, history, keystone, production, trace
+from tests.bench import against, history, keystone, production, round_trips, trace
 from tests.bench.desk import Desk, Unexpected
 from tests.bench.rounds import PHASES, WARM_UP, WAYS, Bench
 from tests.bench.services import ServiceDesk
@@ -162,6 +162,13 @@ def main() -> int:
         help="production adds 20 ms of latency to the API server, Temporal and Keystone, and real password hashing",
     )
     parser.add_argument("--trace", action="store_true", help="only print a timeline of one order's API requests")
+    parser.add_argument(
+        "--round-trips",
+        nargs="*",
+        choices=round_trips.SCENARIOS,
+        metavar="SCENARIO",
+        help=f"only count sequential round trips, on any machine: {', '.join(round_trips.SCENARIOS)} (all)",
+    )
     parser.add_argument("--runs", type=int, default=20, help="rounds of one order at a time (20)")
     parser.add_argument("--batch", type=_counts, default=[10, 200], help="sizes of batches, or 0 for none (10,200)")
     parser.add_argument("--rounds", type=int, default=3, help="rounds of each batch (3)")
@@ -175,6 +182,10 @@ def main() -> int:
     if min(args.runs, args.rounds) < 1:
         parser.error("--runs and --rounds must be at least 1")
     try:
+        if args.round_trips is not None:
+            scenarios = args.round_trips or list(round_trips.SCENARIOS)
+            print(asyncio.run(round_trips.count(args.instance, scenarios, args.rounds, args.against, args.trace)))
+            return 0
         if args.against or args.trace:
             print(asyncio.run(traced(args) if args.trace else measure_against(args)))
             return 0

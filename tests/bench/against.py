@@ -40,12 +40,12 @@ async def compare(bench: Bench, commit: str, sizes: Sequence[int], turns: int) -
                     await _take_turn(bench, tree, commit if tree == other else "checkout", sizes, rounds[tree])
                 await _measure(bench, "script", sizes, script, order=False)
         finally:
-            await _switch_to(bench.here, CHECKOUT)
+            await switch_to(bench.here, CHECKOUT)
     return rounds[other], rounds[CHECKOUT], script
 
 
 async def _take_turn(bench: Bench, tree: Path, label: str, sizes: Sequence[int], rounds: Rounds) -> None:
-    await _switch_to(bench.here, tree)
+    await switch_to(bench.here, tree)
     for _ in range(WARM_UP):
         await bench.round(1, order=True)
     await _measure(bench, label, sizes, rounds, order=True)
@@ -58,7 +58,7 @@ async def _measure(bench: Bench, label: str, sizes: Sequence[int], rounds: Round
         rounds[count].append(phases)
 
 
-async def _switch_to(here: Stack, tree: Path) -> None:
+async def switch_to(here: Stack, tree: Path) -> None:
     """The CRDs stay those of the checkout, because an earlier commit's would drop fields of stored objects."""
     await asyncio.gather(*(stack.stop_part(here, program) for program in PROGRAMS))
     await releases.apply_manifests(here, tree, definitions=False)

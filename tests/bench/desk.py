@@ -171,7 +171,8 @@ class Desk:
         async with self.writing:
             await self.cluster.create(self.kind, body)
 
-    def spec(self, name: str) -> Object:
+    @staticmethod
+    def spec(name: str) -> Object:
         """The order's spec without the plane reference."""
         return {}
 

@@ -14,7 +14,7 @@ from unittest import mock
 from deploy.local import stack
 from deploy.local.files import write_secret
 from deploy.local.parts import keystone
-from tests.support.watcher.forwarder import forwarding
+from tests.support.watcher.forwarder import Hold, forwarding
 from tests.support.worker.program import free_port
 
 ROUND_TRIP_SECONDS = 0.02
@@ -23,7 +23,7 @@ _DEFAULT_HASHING = b"[identity]\npassword_hash_rounds = 12\n"
 
 
 @asynccontextmanager
-async def conditions(instance: str) -> AsyncIterator[None]:
+async def conditions(instance: str, delay: float | Hold = ROUND_TRIP_SECONDS) -> AsyncIterator[None]:
     """Starts the three servers behind proxies. Stops the whole instance at the end, because it needs the proxies."""
     await stack.down(instance)
     here = stack.open_stack(instance)
@@ -33,7 +33,7 @@ async def conditions(instance: str) -> AsyncIterator[None]:
         for name in SERVERS:
             part, port = stack.find(here, name), free_port()
             moved = replace(here, ports={**here.ports, name: port})
-            proxy = forwarding("127.0.0.1", port, listen_on=here.ports[name], delay=ROUND_TRIP_SECONDS)
+            proxy = forwarding("127.0.0.1", port, listen_on=here.ports[name], delay=delay)
             await exits.enter_async_context(proxy)
             exits.enter_context(_listening_as_in(moved, part))
         exits.enter_context(mock.patch.object(stack, "_ports_free"))  # the proxies occupy the usual ports

@@ -36,7 +36,8 @@ class ServiceDesk(Desk):
     made = (KORC_ROLE_ASSIGNMENT, KORC_ROLE, KORC_ENDPOINT, KORC_SERVICE, KORC_USER, KORC_PROJECT, SECRET)
     beside = (PUSH_SECRET, EXTERNAL_SECRET)
 
-    def spec(self, name: str) -> Object:
+    @staticmethod
+    def spec(name: str) -> Object:
         urls = (("public", f"https://{name}.example.com/v1"), ("internal", f"http://{name}.team-a.svc:8080/v1"))
         return {
             "catalog": {"serviceType": "bench", "endpoints": [{"interface": i, "url": url} for i, url in urls]},

@@ -49,7 +49,7 @@ class TeamDesk(Desk):
     async def _team(self, name: str, batch: str, sights: Mapping[Kind, Snapshot]) -> float:
         """Writes the orders one after another, as kubectl does."""
         began = time.perf_counter()
-        orders = _orders(name, batch)
+        orders = team_orders(name, batch)
         async with self.writing:
             for kind, body in orders.items():
                 await self.cluster.create(kind, body)
@@ -101,10 +101,10 @@ class TeamDesk(Desk):
 
     def named(self, names: Sequence[str], namespace: str = NAMESPACE) -> set[str]:
         """The names of the orders. Their children's names contain one of them."""
-        return {body["metadata"]["name"] for name in names for body in _orders(name, "").values()}
+        return {body["metadata"]["name"] for name in names for body in team_orders(name, "").values()}
 
 
-def _orders(name: str, batch: str) -> dict[Kind, Object]:
+def team_orders(name: str, batch: str) -> dict[Kind, Object]:
     """The orders that `c5c3-orders new team` prints, with a project that is deleted."""
     user = f"{name}-owner"
     pair = {"userRef": {"name": user}, "projectRef": {"name": name}}

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
+from functools import partial
+
+Hold = Callable[[Callable[[], None]], object]
+"""Calls its argument later, in the order in which it has received them."""
 
 
 class Forwarder:
     """After `swallow`, open connections stay open and carry nothing, and new ones are taken and wait for `heal`.
 
-    delay  the seconds for which it holds back the data that a client sends
+    delay  the seconds for which it holds back the data that a client sends, or a function that holds it back
     """
 
-    def __init__(self, host: str, port: int, delay: float = 0.0) -> None:
+    def __init__(self, host: str, port: int, delay: float | Hold = 0.0) -> None:
         self._to = (host, port)
         self._delay = delay
         self._may_pass = asyncio.Event()
@@ -61,11 +65,11 @@ class Forwarder:
         if not self._delay:
             await self._pump(source, sink)
             return
-        loop = asyncio.get_running_loop()
+        hold = self._delay if callable(self._delay) else partial(asyncio.get_running_loop().call_later, self._delay)
         with suppress(OSError):
             while data := await source.read(65536):
-                loop.call_later(self._delay, _write_unless_closed, sink, data)
-        loop.call_later(self._delay, sink.close)
+                hold(partial(_write_unless_closed, sink, data))
+        hold(sink.close)
 
     async def _pump(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
         try:
@@ -83,7 +87,9 @@ def _write_unless_closed(sink: asyncio.StreamWriter, data: bytes) -> None:
 
 
 @asynccontextmanager
-async def forwarding(host: str, port: int, *, listen_on: int = 0, delay: float = 0.0) -> AsyncIterator[Forwarder]:
+async def forwarding(
+    host: str, port: int, *, listen_on: int = 0, delay: float | Hold = 0.0
+) -> AsyncIterator[Forwarder]:
     forwarder = Forwarder(host, port, delay)
     server = await asyncio.start_server(forwarder.take, "127.0.0.1", listen_on)
     forwarder.port = server.sockets[0].getsockname()[1]
