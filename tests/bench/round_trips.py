@@ -59,7 +59,7 @@ async def count(instance: str, scenarios: Sequence[str], rounds: int, commit: st
     lockstep = Lockstep()
     theirs: Counts = {}
     async with production.conditions(instance, lockstep.hold):
-        here = await stack.up(instance, [part.name for part in stack.chosen(None)])
+        here = await stack.up(instance, [part.name for part in stack.chosen(None)], also=against.PROGRAMS)
         async with Desk(here) as desk:
             counter = _Counter(here, desk, lockstep, is_traced)
             ours = await counter.count(scenarios, rounds)
