@@ -239,7 +239,8 @@ async def terraform(real_stack, reader):
         yield run
     finally:
         await admin.run(f"kubectl delete --ignore-not-found clusterrole,clusterrolebinding {name}")
-        await reader.run("kubectl delete --ignore-not-found ksuser/forge -n team-ext")
+        orders = "ksappcred/forge-app ksrole/forge-member ksproj/forge ksuser/forge"
+        await reader.run(f"kubectl delete --ignore-not-found {orders} -n team-ext")
 
 
 async def test_terraform_reads_a_working_password_after_rotation_and_replacement(real_stack, reader, terraform):
@@ -268,8 +269,14 @@ async def test_terraform_reads_a_working_password_after_rotation_and_replacement
     assert "prevent_destroy" in await terraform("! terraform plan")
     reader.edit("main.tf", '"renamed"', '"forge"')
     reader.edit("main.tf", protection, "")
-    await terraform("terraform destroy -auto-approve")
+
+    recipes.save(reader.folder, recipes.files("Orders that refer to each other"))
+    reader.edit("team.tf", "Retain", "Delete")
+    await terraform("terraform apply && c5c3-orders wait ksappcred/forge-app -n team-ext")
+    # Without `depends_on`, this could start with a deletion that the other orders block.
+    await terraform("terraform destroy -auto-approve -parallelism=1")
     assert await real_stack.keystone.users(name="forge") == []
+    assert await real_stack.keystone.projects(name="forge") == []
 
 
 # -- Ansible ----------------------------------------------------------------------------------------------------------
