@@ -12,8 +12,9 @@ from functools import partial
 
 from activities.api.child import Child
 from activities.api.concurrency import run_concurrently
+from activities.api.controlplane import parse_plane_for_namespace
 from activities.api.decision import Decision, Observed, parse_child
-from activities.api.kinds import KORC_DOMAIN, KORC_PROJECT, SECRET
+from activities.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_PROJECT, SECRET
 from activities.api.naming import CLAIMS
 from activities.api.payloads import StepInput
 from activities.api.plane_spec import QuotaUsage
@@ -94,11 +95,27 @@ async def _read_back(ctx: StepContext, plan: quotas.QuotaPlan, project: Child) -
     sharing = []
     if differences := plan.differences(reported):
         _log.info("quotas differ from the record", extra={**ctx.log, "quotas": differences})
-        labels = dict.fromkeys(key for key in ctx.marks.labels if key.endswith("-name"))
-        async for page in ctx.management.pages(KORC_PROJECT, labels=labels):
-            same = (each for each in page["items"] if each.get("status", {}).get("id") == plan.project_id)
-            sharing += [parse_child(KORC_PROJECT, each) for each in same]
-    plan.correct_record(differences, (other for other in sharing if other.metadata.uid != project.metadata.uid))
+        sharing = await _read_sharers(ctx, project, plan.project_id)
+    plan.correct_record(differences, sharing)
+
+
+async def _read_sharers(ctx: StepContext, project: Child, project_id: str) -> list[Child]:
+    """Returns the Projects of other orders for this project, if a ControlPlane of this region is beside them.
+
+    Elsewhere, they have another region's quotas, or a tenant has created them in its own namespace.
+    """
+    labels = dict.fromkeys(key for key in ctx.marks.labels if key.endswith("-name"))
+    sharers = []
+    async for page in ctx.management.pages(KORC_PROJECT, labels=labels):
+        same = (
+            parse_child(KORC_PROJECT, raw) for raw in page["items"] if raw.get("status", {}).get("id") == project_id
+        )
+        sharers += [other for other in same if other.metadata.uid != project.metadata.uid]
+    for namespace in {other.metadata.namespace for other in sharers} - {ctx.plane.namespace}:
+        planes = (await ctx.management.list(CONTROL_PLANE, namespace))["items"]
+        if all(parse_plane_for_namespace(raw, "", "").region != ctx.plane.region for raw in planes):
+            sharers = [other for other in sharers if other.metadata.namespace != namespace]
+    return sharers
 
 
 def _has_platform_rules(inputs: StepInput) -> bool:

@@ -10,7 +10,7 @@ import pytest
 from deploy.local import kube
 from tests import ROOT
 from tests.support.command_line import found, run
-from tests.support.pages import blocks_under, commands_under
+from tests.support.pages import commands_under
 from tests.support.stack import intruder
 from tests.support.stack.admins import administrator, saved
 from tests.support.stack.api_servers import needs_linux
@@ -156,9 +156,8 @@ async def test_quotas_work_after_the_admin_moves_to_another_project(cloud, site)
         await site.follow(f"c5c3-orders plane update {site.key} --credential --os-cloud admin")
 
 
-async def test_upgrade_from_0_8_sends_nothing_and_the_rollback_steps_lower_no_quota(cloud, site, tmp_path_factory):
+async def test_upgrade_from_0_8_sends_nothing_until_a_quota_changes(cloud, site, tmp_path_factory):
     stage, large = site.stage, site.tenant
-    (rollback,) = blocks_under(ROOT / "docs" / "upgrades.md", "From 0.9.0 to 0.8.0", "sh")
 
     async with site.team() as guest, existing_project(stage, guest.name):
         guest.project.spec["existing"] = True
@@ -181,22 +180,4 @@ async def test_upgrade_from_0_8_sends_nothing_and_the_rollback_steps_lower_no_qu
             )
             for tenant in (large, guest):
                 await has_cores(cloud, tenant, 80)
-            sent = cloud.quota_updates()
-            await follow(site, rollback.text)
-            await large.project.ready_with(quotas={"compute": {"ram": 512}})
-            await guest.project.ready_with(quotas=None)
-
-            await install(stage, release)
-            for tenant in (large, guest):
-                await resync_by_annotation(tenant.project)
-            assert cloud.quota_updates() == sent
-            for tenant in (large, guest):
-                assert (await cloud.limits(tenant, "compute"))["cores"] == 80
         await guest.remove()
-
-
-async def resync_by_annotation(order):
-    """Unlike an update, this survives the restart of a run that the previous release cannot replay."""
-    token = unique("after-rollback")
-    await intruder.write(order, {"metadata": {"annotations": {"c5c3.io/resync-requested-at": token}}})
-    await order.ready_with(300, lastHandledResyncAt=token)

@@ -535,6 +535,26 @@ async def test_resync_sends_nothing_if_another_order_has_other_quotas_for_the_pr
     assert (cloud.puts, (await status(world, ref))["quotas"]["compute"]) == ([], {"cores": 8})
 
 
+@pytest.mark.parametrize(("region", "is_corrected"), [("RegionOne", False), ("RegionTwo", True), (None, True)])
+async def test_quotas_of_another_region_or_in_a_tenants_namespace_do_not_stop_a_correction(
+    world, cloud, region, is_corrected
+):
+    ref, project = await with_quotas(world, cloud)
+    spec = (await world.admin.get(CONTROL_PLANE, world.plane_ns, "cp"))["spec"]
+    place = {"name": "second", "namespace": world.order_ns}
+    if region:
+        await world.admin.create(CONTROL_PLANE, {"metadata": place, "spec": {**spec, "region": region}})
+    theirs = json.dumps({"projectID": project, "quotas": {"compute": {"cores": 8}}})
+    meta = {**place, "labels": {"c5c3.io/keystoneproject-name": "guest"}, "annotations": {RECORD: theirs}}
+    login = {"secretName": "theirs", "cloudName": "admin"}
+    spec = {"cloudCredentialsRef": login, "managementPolicy": "unmanaged", "import": {"filter": {"name": "any"}}}
+    await world.admin.create(KORC_PROJECT, {"metadata": meta, "spec": spec})
+    await world.admin.patch(KORC_PROJECT, world.order_ns, "second", {"status": {"id": project}}, sub="status")
+    cloud.limits["compute", project]["cores"] = 999
+    await world.reconcile(ref, resync=True)
+    assert cloud.limits["compute", project]["cores"] == (100 if is_corrected else 999)
+
+
 async def test_cinder_limit_below_the_usage_follows_the_usage_down_and_never_up(world, cloud):
     ref, project = await with_quotas(world, cloud)
     await assign(world, {"volume": {"gigabytes": 100}})

@@ -14,6 +14,7 @@ from click.testing import CliRunner
 
 from activities.api.children import ChildManifests, default_ownership_marks
 from activities.api.controlplane import ControlPlane
+from activities.api.decision import parse_child
 from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, LEASE, NAMESPACE
 from activities.api.lockout import Lockout
 from activities.api.order import OrderRef
@@ -27,6 +28,8 @@ from tests import ROOT
 from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli import arguments
 from worker.cli.__main__ import main
+from worker.cli.audit import quotas as audit
+from worker.cli.audit.inventory import OwnedChild
 from worker.cli.cluster import kubeconfig
 from worker.cli.doctor import assignments as doctor
 from worker.cli.keystone import stored_credential
@@ -593,3 +596,26 @@ async def test_assigning_a_revoked_namespace_says_that_it_is_still_revoked(site)
     lockout = Lockout(plane_namespace="cloud", cluster="", namespace="other", since=now, requested=now)
     await site.api.create(LEASE, lockout.lease())
     assert "the access of other is still revoked" in (await site.run("assign", "other=member --any-role")).stderr
+
+
+@pytest.mark.parametrize("namespace", ["books", "pr-17"])
+async def test_command_that_audit_suggests_keeps_the_limit_and_the_rest_of_the_assignment(site, namespace):
+    more = {"quotas": PREFIX["quotas"], "retainProjects": True, "allowedGroups": [{"name": "staff", "domainName": "a"}]}
+    await site.edit(namespaceAssignments=[{**BOOKS, **more}, {**PREFIX, **more}], quotaEndpoints={"compute": NOVA})
+    plane = ControlPlane.model_validate(site.plane)
+    ref = OrderRef(kind="KeystoneProject", cluster="", namespace=namespace, name="shop")
+    body = manifests.project(ChildManifests(default_ownership_marks("project", ref, ""), plane), "shop")
+    owned = OwnedChild(parse_child(KORC_PROJECT, {**body, "status": {"id": PROJECT_ID}}), ref, None)
+    inventory = Mock(of_plane=lambda _: [owned])
+    limits = {"compute": {"cores": 999, "ram": 512, "instances": 7}}
+
+    (before,) = audit.managed_projects(plane, inventory)
+    for command in audit._compare(plane, before, limits).remedy.partition("run: ")[2].split(" && "):
+        result = await site.run("assign", command.removeprefix("c5c3-orders plane assign cloud/cp "))
+        assert result.exit_code == 0, result.output
+
+    plane = ControlPlane.model_validate(site.plane)
+    (after,) = audit.managed_projects(plane, inventory)
+    assert (after.wanted, audit._compare(plane, after, limits)) == ({"compute": {"cores": 999, "ram": 512}}, None)
+    changed = {"namespace", "project_quotas"}
+    assert after.entry.model_dump(exclude=changed) == before.entry.model_dump(exclude=changed)
