@@ -21,7 +21,6 @@ from temporalio.service import RPCError
 
 from activities.api.concurrency import run_concurrently
 from activities.api.controlplane import ControlPlane, is_paused, parse_plane_for_namespace
-from activities.api.gates import GateFailure
 from activities.api.kinds import CONTROL_PLANE, Kind
 from activities.api.order import OrderRef
 from activities.api.payloads import STEP_DEADLINE
@@ -32,6 +31,8 @@ from activities.engine.errors import StepExpired, StepObsolete
 from activities.engine.writer import Writer
 
 _EXTENDED_BELOW_SECONDS = 10.0
+_TEARDOWN_READ_SECONDS = 2.0
+"""A teardown repeats older reads before a write, because a pause or a `Retain` may have been set while it waited."""
 _HEARTBEAT_TIMEOUT = timedelta(seconds=3)
 
 
@@ -57,9 +58,8 @@ class WriteGuard:
     started_at        `time.monotonic()` at the step's start; like Temporal's timeout, the deadline counts from there
     planes            the cluster that has the ControlPlane
     plane             `namespace/name` of the ControlPlane, or empty to skip reading it
-    has_read_plane    the previous activity has just read the ControlPlane, so the first call does not
     extends_until     the last `time.monotonic()` at which `check` may extend the deadline
-    check_assignment  checks the namespace assignment. A removal passes None
+    check_plane       returns why the step must not write under this ControlPlane, or an empty string
     restoring         the order is reconciled although it is paused, as after `revoke --undo`
     revokes           the `rotate --now` request that the step handles, if any
     prefix            the order's child prefix, if it may be unclaimed. `check` then claims it
@@ -80,9 +80,8 @@ class WriteGuard:
         started_at: float,
         planes: ClusterReader | None = None,
         plane: str = "",
-        has_read_plane: bool = False,
         extends_until: float = 0.0,
-        check_assignment: Callable[[ControlPlane | None], GateFailure | None] | None = None,
+        check_plane: Callable[[ControlPlane | None], str] | None = None,
         restoring: bool = False,
         revokes: str = "",
         prefix: ChildPrefix | None = None,
@@ -92,11 +91,11 @@ class WriteGuard:
         self._ref = ref
         self._expected = _ExpectedOrder(uid, generation, deleting, gone, revokes)
         self._verified = False
+        self._read_after = started_at
         self._planes = planes
         self._plane = plane
-        self._has_read_plane = has_read_plane
         self._extends_until = extends_until
-        self._check_assignment = check_assignment
+        self._check_plane = check_plane
         self._restoring = restoring
         self._started_at = started_at
         self._prefix = prefix
@@ -134,8 +133,11 @@ class WriteGuard:
         """Like `check`, but does not claim the prefix. A step can also call it to send the reads ahead of time."""
         now = time.monotonic()
         if self.seconds_left < _EXTENDED_BELOW_SECONDS and await self._may_extend():
-            self._started_at = now
-            self._verified = self._has_read_plane = False
+            self._started_at = self._read_after = now
+            self._verified = False
+        elif self._expected.deleting and now - self._read_after > _TEARDOWN_READ_SECONDS:
+            self._read_after = now
+            self._verified = False
         if not self._verified:
             await run_concurrently(self._verify(), self._read_prefix_owner())
             self._verified = True
@@ -164,18 +166,16 @@ class WriteGuard:
 
     async def _verify(self) -> None:
         order, plane = await asyncio.gather(
-            self._order_cluster.reads.after(self._started_at, self._kind, self._ref.namespace, self._ref.name),
+            self._order_cluster.reads.after(self._read_after, self._kind, self._ref.namespace, self._ref.name),
             self._read_plane(),
         )
         self._check_order_unchanged(order["metadata"] if order else {})
         if (_is_object_paused(order) and not self._restoring) or _is_object_paused(plane):
             raise StepObsolete(f"{self._ref.key} is paused")
-        if self._check_assignment is not None:
-            gate = self._check_assignment(
-                parse_plane_for_namespace(plane, self._ref.namespace, self._ref.cluster) if plane else None
-            )
-            if gate is not None:
-                raise StepObsolete(f"{self._ref.key} can no longer be reconciled: {gate.reason}")
+        if self._check_plane is not None:
+            parsed = parse_plane_for_namespace(plane, self._ref.namespace, self._ref.cluster) if plane else None
+            if cause := self._check_plane(parsed):
+                raise StepObsolete(f"{self._ref.key} can no longer be reconciled: {cause}")
 
     def _check_order_unchanged(self, meta: Object) -> None:
         if self._expected.gone:
@@ -198,9 +198,9 @@ class WriteGuard:
 
     async def _read_plane(self) -> Object | None:
         namespace, _, name = self._plane.partition("/")
-        if self._planes is None or not name or self._has_read_plane:
+        if self._planes is None or not name:
             return None
-        return await self._planes.reads.after(self._started_at, CONTROL_PLANE, namespace, name)
+        return await self._planes.reads.after(self._read_after, CONTROL_PLANE, namespace, name)
 
 
 def _is_object_paused(live: Object | None) -> bool:

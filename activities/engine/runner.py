@@ -14,6 +14,7 @@ from temporalio import activity
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
 from activities.api.conditions import READY, is_reported_true
+from activities.api.controlplane import ControlPlane
 from activities.api.decision import Decision
 from activities.api.declaration import ConditionType, Inspector, OrderKind, Rotation
 from activities.api.payloads import (
@@ -220,14 +221,7 @@ class StepRunner:
         ctx = await self._context(inputs)
         if inputs.order.paused:
             return ctx
-        # The write guard reads the ControlPlane again before the first write, unless the `examine`
-        # activity has just read it.
-        just_examined = deleting and activity.info().attempt == 1 and teardown.is_first_activity(ctx)
-        plane_key = inputs.order.plane_key
-        consent = None
-        # A teardown does not check the namespace assignment, because a frozen order can still be deleted.
-        if inputs.plane is not None and not deleting:
-            consent = partial(ctx.kind.check_assignment, inputs.ref, plane_key)
+        check_plane = partial(_check_same_assignment if deleting else _check_assigned, ctx)
         # A removal claims the prefix itself, because it has to go on if another order has it.
         must_claim = not deleting and inputs.order.prefix is not PrefixState.OWN
         guard = WriteGuard(
@@ -240,15 +234,26 @@ class StepRunner:
             generation=inputs.order.generation,
             started_at=started_at,
             planes=ctx.management,
-            plane=plane_key if inputs.plane is not None else "",
-            has_read_plane=just_examined,
+            plane=inputs.order.plane_key if inputs.plane is not None else "",
             extends_until=_latest_extension(ctx, started_at),
-            check_assignment=consent,
+            check_plane=check_plane if inputs.plane is not None else None,
             restoring=inputs.order.restoring,
             revokes=inputs.order.replaces if inputs.order.revokes else "",
             prefix=ctx.prefix if must_claim else None,
         )
         return replace(ctx, guard=guard)
+
+
+def _check_assigned(ctx: StepContext, plane: ControlPlane | None) -> str:
+    gate = ctx.kind.check_assignment(ctx.inputs.ref, ctx.inputs.order.plane_key, plane)
+    return gate.reason if gate else ""
+
+
+def _check_same_assignment(ctx: StepContext, plane: ControlPlane | None) -> str:
+    """A frozen order can still be deleted, but a change such as `retainProjects` makes its teardown decide again."""
+    place = (ctx.inputs.ref.namespace, ctx.inputs.ref.cluster)
+    is_same = plane is None or plane.assignment(*place) == ctx.plane.assignment(*place)
+    return "" if is_same else "its namespace assignment has changed"
 
 
 def _for_platform_step(inputs: StepInput) -> StepInput:
