@@ -152,6 +152,12 @@ def has_fetched(order: DatabaseOrder, observed: Observed) -> bool:
     return external_secret is not None and is_condition_true(external_secret.status.conditions, "Ready")
 
 
+def has_just_fetched(order: DatabaseOrder, observed: Observed) -> bool:
+    """True if the last fetch may have been in this second, even by a clock that is a minute behind."""
+    fetched_at = parse_rfc3339(refresh_time(order, observed))
+    return fetched_at is not None and observed.now - fetched_at < timedelta(minutes=1)
+
+
 def refresh_time(order: DatabaseOrder, observed: Observed) -> str:
     """Returns the time of the last fetch, or an empty string before the first."""
     external_secret = observed.get(manifests.external_secret(order))

@@ -164,7 +164,7 @@ async def _record_loss(ctx: DatabaseContext) -> None:
 # `activities.kinds.mariadbdatabase.provision` decides on the first and the last.
 
 _TIME_RESOLUTION = 1.0
-"""The pause before a requested fetch. The time of a fetch identifies its credential, and has whole seconds."""
+"""The pause between two fetches. The time of a fetch identifies its credential, and has whole seconds."""
 _EDIT_CHECK_SECONDS = 3.0
 
 
@@ -269,12 +269,20 @@ async def _fetch_credential(ctx: DatabaseContext, projection: Projection, report
     """Creates the Database and the children that fetch the credential, and passes on a request for a new one."""
     order = ctx.order
     is_requested = bool(provision.new_requests(order, projection.observed))
-    if is_requested and not ctx.read_only:
+    fetched_at = provision.refresh_time(order, projection.observed)
+    if is_requested and not ctx.read_only and provision.has_just_fetched(order, projection.observed):
         await asyncio.sleep(_TIME_RESOLUTION)
     if report.dropped_user or is_requested:
         projection.follow_secret(ctx.plane.namespace, manifests.credentials_name(order.ref))
+
+    def decide(observed: Observed) -> Decision:
+        decision = provision.decide_credential(order, observed, report)
+        # Wait for a requested credential, so that this reconciliation delivers it.
+        is_fetching = is_requested and provision.refresh_time(order, observed) == fetched_at
+        return replace(decision, linger=decision.linger or is_fetching)
+
     with with_status(roleName=order.role_name):
-        return await projection.drive(lambda observed: provision.decide_credential(order, observed, report))
+        return await projection.drive(decide)
 
 
 # -- reads -------------------------------------------------------------------------------------------------------------
