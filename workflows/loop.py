@@ -80,6 +80,7 @@ class OrderWorkflow:
 
     usable    the status reports Ready, and nothing is known to be wrong with the order
     orphaned  the input for a teardown if the order vanishes; `RunState` explains it
+    examined  replaces the teardown's first `examine`
     """
 
     kind: ClassVar[OrderKind]
@@ -96,6 +97,7 @@ class OrderWorkflow:
         self.requests = ReconcileRequests(resynced=before.resynced, inspection=before.inspection)
         self.requests.inspecting = before.inspection.is_pending and not self.tearing_down
         is_first_run = run_state is None or workflow.info().attempt > 1
+        self.examined = None if is_first_run else before.examined
         self.late_writes = waiting.LateWrites(before.late_until, is_first_run)
         self._backoff = before.backoff()
         self._attempt = Attempt()
@@ -375,7 +377,7 @@ class OrderWorkflow:
         verdict = Verdict(type=type_, status=False, reason=reason, message=text, requeue_after=pause, trouble=True)
         return Outcome(verdicts=(verdict,), fields=dict(failure.known))
 
-    async def hand_over(self, workflow_type: str) -> NoReturn:
+    async def hand_over(self, workflow_type: str, examined: payloads.AdmissionResult | None = None) -> NoReturn:
         """Continues as new with this workflow type, after all update handlers have finished."""
         if workflow_type != workflow.info().workflow_type:
             self.result = replace(self.result, note=f"The workflow continues as {workflow_type}.")
@@ -385,6 +387,8 @@ class OrderWorkflow:
             verdicts=self.result.verdicts,
             late_until=self.late_writes.until,
             orphaned=self.orphaned,
+            # A pending signal may be for a later change, which only a new read would see.
+            examined=None if self.requests.pending else examined,
             resynced=self.requests.resynced,
             inspection=self.requests.inspection,
         )

@@ -176,7 +176,8 @@ class ProvisioningWorkflow(OrderWorkflow):
                 # Without our finalizer, either nothing was provisioned or the teardown has already finished.
                 raise RunFinished
             self.late_writes.allow_for_earlier_run()
-            await self.hand_over(teardown)
+            is_current = admission.is_examined and not self.late_writes.are_possible()
+            await self.hand_over(teardown, admission if is_current else None)
 
         self.late_writes.after_admission(is_new=admission.begun or not order.finalized)
         self.result = replace(self.result, is_gated=bool(admission.refused))
@@ -210,7 +211,9 @@ class TeardownWorkflow(OrderWorkflow):
         await super().reconcile_loop()
 
     async def reconcile(self) -> None:
-        admission = await self.step(payloads.EXAMINE, self.ref, f"examine {self.ref.key}")
+        admission, self.examined = self.examined, None
+        if admission is None:
+            admission = await self._examine()
         self.observe(admission)
         if admission.state is payloads.LifecycleState.PRESENT:
             # The order has been recreated with the same name, so switch back to the provisioning workflow.
@@ -231,6 +234,9 @@ class TeardownWorkflow(OrderWorkflow):
             await self.report(Outcome(verdicts=()), note=f"Deletion waits: {self.order.paused}")
         else:
             await self._remove_and_release(admission)
+
+    async def _examine(self) -> payloads.AdmissionResult:
+        return await self.step(payloads.EXAMINE, self.ref, f"examine {self.ref.key}")
 
     def replacement_verdicts(self) -> tuple[Verdict, ...]:
         """Returns a `Deleting` verdict for each False condition. No step runs any more that would update its cause."""

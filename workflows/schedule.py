@@ -12,7 +12,7 @@ from pydantic import Field
 
 from activities.api import poll_intervals
 from activities.api.meta import Model
-from activities.api.payloads import InspectionState, StepInput
+from activities.api.payloads import AdmissionResult, InspectionState, StepInput
 from activities.api.times import exponential_backoff
 from activities.api.verdict import FROZEN_SECONDS, UNREADY_REFRESH_SECONDS, Verdict
 
@@ -285,6 +285,7 @@ class RunState(Model):
     orphaned    the input for a teardown if the order vanishes. It is set when the finalizer is added, because a
                 deletion that is already under way ignores the finalizer. A status write clears it. The cluster has no
                 copy of this field, so its stored name must not change
+    examined    the deleted order as `admit` has just read it, with which the teardown begins
     resynced    the last value of the annotation that has requested a reconciliation
     inspection  the state of the kind's inspection
     """
@@ -296,6 +297,7 @@ class RunState(Model):
     grace_until: datetime | None = None
     stuck_since: datetime | None = None
     orphaned: StepInput | None = Field(None, alias="bereft")
+    examined: AdmissionResult | None = None
     resynced: str = ""
     inspection: InspectionState = InspectionState()
 

@@ -243,13 +243,16 @@ class LateWrites:
             self.allow_for_earlier_run()
         self.first_run = False
 
+    def are_possible(self) -> bool:
+        return self.until is not None and self.until > workflow.now()
+
     async def outlast(self) -> None:
         """Sleeps until no earlier step can write any more."""
         # A retried workflow has lost the `until` of its failed run, so assume that the steps of that run are still
         # writing.
         if workflow.info().attempt > 1:
             self.allow_for_earlier_run()
-        if self.until is not None and self.until > workflow.now():
+        if self.until is not None and self.are_possible():
             # Cap the wait, because the server's clock may have been wrong when `until` was set.
             max_wait = max(payloads.START_TO_CLOSE, payloads.STEP_DEADLINE)
             left = min(self.until - workflow.now(), max_wait)

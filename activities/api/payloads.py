@@ -137,6 +137,8 @@ class AdmissionResult(Model):
              older name of that cluster, or another operator manages it
     made_on  the cluster name that its children carry, if it differs from the current one
     names    for a deleted order, other names of its cluster under which it may have children
+
+    is_examined  `admit` has found the order deleted, and returns what `examine` would
     """
 
     state: LifecycleState
@@ -150,6 +152,7 @@ class AdmissionResult(Model):
     unknown: bool = False
     made_on: str = ""
     names: tuple[str, ...] = ()
+    is_examined: bool = False
 
 
 class RemovalOutcome(Model):

@@ -8,6 +8,7 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
@@ -65,9 +66,18 @@ class OrderActivities:
 
     @activity.defn(name="admit")
     async def admit(self, ref: OrderRef) -> AdmissionResult:
-        """Reads order and plane, runs the gates, and adds the finalizer. A Ready order also gets a read-only check."""
+        """Reads order and plane, runs the gates, and adds the finalizer. A Ready order also gets a read-only check.
+
+        For a deleted order it does the work of `examine`, so that the teardown can begin without that activity.
+        """
         with as_application_errors():
             admission, raw, order_cluster, lockouts = await self._reader.read_with_gates(ref)
+            if admission.state is LifecycleState.DELETING and admission.order.finalized:
+                # The teardown examines the order itself if this fails.
+                with suppress(StepError, ApplicationError):
+                    examined = await self._examine(ref, await self._reader.with_plane(ref, admission))
+                    if examined.state is LifecycleState.DELETING and not examined.trouble:
+                        return examined.model_copy(update={"is_examined": True})
             if (
                 admission.state is not LifecycleState.PRESENT
                 or raw is None
@@ -103,16 +113,18 @@ class OrderActivities:
     async def examine(self, ref: OrderRef) -> AdmissionResult:
         """Reads a deleted order and its plane for the teardown. It runs no gates, because none stops a deletion."""
         with as_application_errors():
-            admission = await self._reader.read_without_gates(ref)
-            needs_teardown = admission.state is LifecycleState.DELETING and admission.order.finalized
-            if not needs_teardown or admission.trouble:
-                return admission
-            try:
-                if ref.cluster:
-                    admission = await self._with_names_to_tear_down(ref, admission)
-                return await self._with_own_resources(ref, admission)
-            except ClusterUnreachable as error:
-                return admission.model_copy(update={"trouble": str(error)})
+            return await self._examine(ref, await self._reader.read_without_gates(ref))
+
+    async def _examine(self, ref: OrderRef, admission: AdmissionResult) -> AdmissionResult:
+        needs_teardown = admission.state is LifecycleState.DELETING and admission.order.finalized
+        if not needs_teardown or admission.trouble:
+            return admission
+        try:
+            if ref.cluster:
+                admission = await self._with_names_to_tear_down(ref, admission)
+            return await self._with_own_resources(ref, admission)
+        except ClusterUnreachable as error:
+            return admission.model_copy(update={"trouble": str(error)})
 
     @activity.defn(name="report")
     async def report(self, report: StatusPatch) -> bool:
@@ -440,8 +452,8 @@ class OrderActivities:
 
     async def _check_ready_order(self, ref: OrderRef, admission: AdmissionResult) -> AdmissionResult:
         """Checks a Ready order without writing, and sets `found` if it is still Ready, so that no step has to run."""
-        if admission.refused or not admission.order.was_ready:
-            # Skip the check for an order that was not Ready, because its steps run anyway and would repeat the reads.
+        if admission.refused or not admission.order.was_ready or admission.order.replaces:
+            # The steps of an order that was not Ready or is to be rotated run anyway, and would repeat the reads.
             return admission
         kind = self._kinds[ref.kind]
         started_at = time.perf_counter()

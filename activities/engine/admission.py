@@ -406,8 +406,9 @@ class AdmissionReader:
     async def read_without_gates(self, ref: OrderRef) -> AdmissionResult:
         """Reads the order and its plane."""
         admission = (await self._read_order(ref)).admission
-        if admission.state is LifecycleState.GONE:
-            return admission
+        return admission if admission.state is LifecycleState.GONE else await self.with_plane(ref, admission)
+
+    async def with_plane(self, ref: OrderRef, admission: AdmissionResult) -> AdmissionResult:
         try:
             plane = await self._read_plane(ref, admission.order)
         except ClusterError as error:
