@@ -12,7 +12,7 @@ import statistics
 import time
 from bisect import bisect
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from functools import partial
 from pathlib import Path
@@ -36,6 +36,7 @@ from tests.support import audit, releases
 
 Orders = dict[Kind, Object]
 Counts = dict[str, list[int]]
+CountPhase = Callable[[str, Callable[[], Awaitable[None]]], Awaitable[None]]
 
 _PAUSE_SECONDS = 6
 """Between two phases, so that late signals have been handled, and Temporal does not delay a young workflow."""
@@ -86,9 +87,12 @@ class _Counter:
         counts: Counts = defaultdict(list)
         for scenario in scenarios:
             # The first round opens the connections and watches.
-            await self._live(scenario, lambda _phase, work: work())
+            await self._live(scenario, {})
+            count = partial(self._count_phase, counts, scenario)
             for _ in range(rounds):
-                await self._live(scenario, partial(self._count_phase, counts, scenario))
+                # A rotation gets its own orders, because its second credential makes the deletion longer.
+                await self._live(scenario, {"Ready": count, "deleted": count})
+                await self._live(scenario, {"rotated": count})
         return counts
 
     async def _count_phase(
@@ -103,8 +107,8 @@ class _Counter:
         say(f"{scenario}, until {phase}: {len(ticks)}")
         counts[f"{scenario}, until {phase}"].append(len(ticks))
 
-    async def _live(self, scenario: str, run: Callable[[str, Callable[[], Awaitable[None]]], Awaitable[None]]) -> None:
-        """Creates the scenario's orders, rotates the credential of the last one, and deletes them."""
+    async def _live(self, scenario: str, counters: Mapping[str, CountPhase]) -> None:
+        """Creates the scenario's orders and deletes them. Only a counted rotation runs, that of the last order."""
         name = f"r{secrets.token_hex(4)}"
         orders = SCENARIOS[scenario](name)
         cluster = self._desk.cluster
@@ -138,6 +142,8 @@ class _Counter:
             watched: dict[Kind, Snapshot] = {
                 kind: await exits.enter_async_context(self._desk.orders(name, kind)) for kind in orders
             }
-            await run("Ready", create)
-            await run("rotated", rotate)
-            await run("deleted", delete)
+            for phase, work in {"Ready": create, "rotated": rotate, "deleted": delete}.items():
+                if phase in counters:
+                    await counters[phase](phase, work)
+                elif phase != "rotated":
+                    await work()
