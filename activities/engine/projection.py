@@ -16,7 +16,7 @@ from activities.api.child import Child
 from activities.api.children import first_differing_field
 from activities.api.concurrency import run_concurrently
 from activities.api.decision import Body, ObjectKey, Observed, Write, WriteOperation, mention, reference_to
-from activities.api.kinds import LEASE, SECRET, Kind
+from activities.api.kinds import KORC_GROUP, LEASE, SECRET, Kind
 from activities.api.order import OrderRef
 from activities.api.ownership import OwnershipMarks
 from activities.api.payloads import TRANSPORT_RETRY_FAILED, StepInput
@@ -103,11 +103,12 @@ class DecisionWriter:
     async def perform(self, writes: Iterable[Write]) -> None:
         """Performs the writes in order. Consecutive creates, applies or deletes of one kind run concurrently.
 
+        So do consecutive deletes of K-ORC's kinds, because its finalizers keep what another object still needs.
         All of those finish before the first failure is raised. Claims are sequential, because two orders that want the
         same two identities could otherwise get one each.
         """
         self._name_was_taken = False
-        for (act, _), alike in groupby(writes, key=lambda write: (write.operation, write.kind)):
+        for (act, _), alike in groupby(writes, key=_batch_of):
             if self._name_was_taken:
                 # A create has found an existing object that the decision did not know about. Skip the remaining writes,
                 # because they could refer to that object.
@@ -257,6 +258,11 @@ class DecisionWriter:
         return {"order": self._ref.workflow_id, "child": f"{write.kind} {write.namespace}/{write.name}"}
 
 
+def _batch_of(write: Write) -> tuple[WriteOperation, Kind | None]:
+    is_unordered = write.operation is WriteOperation.DELETE and write.kind.group == KORC_GROUP
+    return write.operation, None if is_unordered else write.kind
+
+
 def _at_version(body: Object, version: str) -> Object:
     return {**body, "metadata": {**body["metadata"], "resourceVersion": version}}
 
@@ -285,8 +291,8 @@ A controller reacts in about a second, and an event received here saves a signal
 """
 _LAST_WAKE_UP_SECONDS = 2.0
 """This close to the step's deadline, a wake-up is left to the next reconciliation."""
-_MOST_ROUNDS = 20
-"""Maximum rounds of writes in one step. A new catalog entry needs about fourteen."""
+_MOST_ROUNDS = 50
+"""Maximum rounds of writes in one step. The deletion of a service needs about thirty."""
 _MOST_ALIKE = 3
 """Maximum consecutive rounds with identical writes. More mean that the writes are being reverted."""
 
@@ -429,6 +435,13 @@ class Projection:
         """Waits while another activity changes the children. False if none changes by this `time.monotonic()`."""
         self._cache.changed.clear()
         return await self._subscriptions.change(deadline, from_other_order=True)
+
+    async def wait_while(self, holds: Callable[[Observed], bool]) -> None:
+        """Waits a few seconds at most, while other activities change the followed objects."""
+        deadline = time.monotonic() + LINGER_SECONDS
+        while holds(self.observed):
+            if not await self.next_change(deadline):
+                return
 
     async def drive(self, decide: Callable[[Observed], D]) -> D:
         """Decides and writes until no write is due, waiting briefly for the effect of each round."""

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
+from typing import NamedTuple
 
 from activities.api.child import Child
 from activities.api.children import ChildManifests
 from activities.api.concurrency import run_concurrently
-from activities.api.decision import parse_child
+from activities.api.decision import Body, ObjectKey, Observed, parse_child
 from activities.api.declaration import OrderKind
-from activities.api.kinds import KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE, Kind
+from activities.api.kinds import KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER, LEASE, Kind
+from activities.api.meta import Meta
 from activities.api.naming import order_from_labels
 from activities.api.order import OrderRef, holder_identity
 from activities.api.owners import namespace_label
@@ -21,7 +23,8 @@ from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Object
 from activities.engine import references
 from activities.engine.context import StepContext
-from activities.keystone import findings, ids, korc
+from activities.engine.projection import Projection
+from activities.keystone import adoption, findings, ids, korc
 from activities.keystone.lookup import PROBE
 from activities.keystone.membership import (
     GroupMembership,
@@ -36,12 +39,98 @@ from activities.kinds.keystoneproject.spec import KeystoneProjectStatus
 from activities.kinds.keystoneroleassignment.kind import KIND as ROLE
 from activities.kinds.keystoneroleassignment.reasons import ASSIGNMENT_READY
 from activities.kinds.keystoneuser.kind import KIND as USER
+from activities.kinds.keystoneuser.reasons import USER_READY
 from activities.kinds.keystoneuser.spec import KeystoneUserSpec, KeystoneUserStatus
 
+Targets = dict[str, list[Object]]
 
-async def targets_with_findings(ctx: StepContext) -> dict[str, list[Object]]:
-    """Reads the orders that this order refers to. Each role that Keystone is known to have lost reports that."""
+# -- new orders --------------------------------------------------------------------------------------------------------
+# The watcher starts the orders of a new team together, and they wait for each other inside their steps.
+#
+# A KeystoneUser writes its first status only after it has delivered its password, which a role does not need. Until
+# then, a role assignment goes by the user's child. Every other order's status follows its child at once, except that a
+# project's quotas come in between, as they have to.
+
+
+async def await_targets(
+    ctx: StepContext, meanwhile: Callable[[], Awaitable[object]], *, needs_password: bool = True
+) -> Targets:
+    """Like `references.targets`, but a new order waits a few seconds for those that have no status yet.
+
+    meanwhile       runs during that wait, unless none of those orders has been admitted yet
+    needs_password  if False, a KeystoneUser without a status counts as ready once its User is
+    """
     targets = await references.targets(ctx)
+    needed = (each for each in ctx.kind.references if each.blocked_reason)
+    new_orders = [{**order, "kind": each.target} for each in needed for order in filter(_is_new, targets[each.noun])]
+    user = None
+    if not needs_password and (order := next(filter(_is_new, targets["user"]), None)):
+        user = _NewUser(order, await _referenced_manifests(ctx, USER, order))
+    async with ctx.projection_over({body["kind"]: ctx.order_cluster for body in new_orders}) as projection:
+        if new_orders and not (ctx.read_only or ctx.inputs.order.status.get("conditions")):
+            is_admitted = any(order["metadata"].get("finalizers") for order in new_orders)
+            preparation = [meanwhile()] if is_admitted else []
+            await run_concurrently(_await_statuses(projection, new_orders, user), *preparation)
+            targets = await references.targets(ctx)
+        elif user:
+            await projection.get(user.child)
+    if user and user.is_created(projection.observed):
+        targets["user"] = list(map(user.as_ready, targets["user"]))
+    return targets
+
+
+class _NewUser(NamedTuple):
+    """A KeystoneUser that has no status yet."""
+
+    order: Object
+    children: ChildManifests
+
+    @property
+    def child(self) -> Body:
+        return self.children.child(KORC_USER, "user")
+
+    def is_created(self, observed: Observed) -> bool:
+        """True once Keystone has accepted the real name of a user that this very order has created."""
+        user = self.children.find_owned(KORC_USER, "user", observed)
+        if user is None or user.deleting or not (korc.is_up_to_date(user) and ids.known_id(user)):
+            return False
+        meta = Meta.model_validate(self.order["metadata"])
+        made_at, ordered_at = user.metadata.creation_timestamp, meta.creation_timestamp
+        if made_at is None or ordered_at is None or made_at < ordered_at:
+            # An earlier order has left this child, and the new one may yet reject it.
+            return False
+        name = KeystoneUserSpec.model_validate(self.order["spec"]).effective_name(meta.name)
+        return user.status.resource.get("name") == name and not adoption.declares_disabled(user)
+
+    def as_ready(self, live: Object) -> Object:
+        """Returns the order with the condition that it is about to report, unless it has changed meanwhile."""
+        if not _is_new(live) or live["metadata"]["uid"] != self.order["metadata"]["uid"]:
+            return live
+        return {**live, "status": {"conditions": [{"type": USER_READY, "status": "True"}]}}
+
+
+async def _await_statuses(projection: Projection, orders: Sequence[Body], user: _NewUser | None) -> None:
+    def is_waiting(observed: Observed) -> bool:
+        existing = filter(None, map(observed.get, orders))
+        unreported = {order.kind for order in existing if not (order.status.conditions or order.deleting)}
+        if user and user.is_created(observed):
+            unreported.discard(USER.resource)
+        return bool(unreported)
+
+    followed = [*orders, user.child] if user else orders
+    await run_concurrently(*(projection.follow(*ObjectKey.of(body)) for body in followed))
+    await projection.wait_while(is_waiting)
+
+
+def _is_new(order: Object) -> bool:
+    return not ((order.get("status") or {}).get("conditions") or order["metadata"].get("deletionTimestamp"))
+
+
+# -- the children of referenced orders ---------------------------------------------------------------------------------
+
+
+async def with_findings(ctx: StepContext, targets: Targets) -> Targets:
+    """Makes each role that Keystone is known to have lost report that."""
     roles = targets["role"]
     if ctx.inputs.ref.cluster:
         granted = await run_concurrently(*(_as_granted(ctx, role) for role in roles))

@@ -7,6 +7,7 @@ import logging
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 
 from activities.api.child import Child
 from activities.api.decision import Decision, parse_child
@@ -49,7 +50,8 @@ async def provision_credential(ctx: StepContext) -> Decision:
         # Help the secret store recover before any check can fail, because the delivery of an existing credential needs
         # the store and runs even if this step rejects the order.
         await stores.help_store_recover(ctx, ctx.plane.namespace)
-    targets = await membership.targets_with_findings(ctx)
+    targets = await membership.await_targets(ctx, partial(_claim_prefix, ctx))
+    targets = await membership.with_findings(ctx, targets)
     # The management cluster rejects edits. A credential with other values is an earlier order's, and is replaced.
     if ctx.inputs.ref.cluster and (edited := await read_edits(ctx, await read_newest_credential(ctx), targets)):
         return await credentials.suspend(ctx, decide.edited_verdict(edited))
@@ -95,6 +97,10 @@ async def deliver_credential(ctx: StepContext) -> Decision:
 @implements(kind.ROTATION)
 async def request_credential(ctx: StepContext, generation: int) -> None:
     await credentials.request_credential(ctx, generation)
+
+
+async def _claim_prefix(ctx: StepContext) -> None:
+    await ctx.writer.check()
 
 
 async def read_newest_credential(ctx: StepContext) -> Child | None:

@@ -20,7 +20,7 @@ from activities.api.kinds import (
 )
 from activities.api.naming import keystone_name_key, order_from_labels
 from activities.api.order import OrderRef
-from activities.api.ownership import includes
+from activities.api.ownership import OwnershipMarks, includes
 from activities.api.plane_spec import Group
 from activities.api.removal import decide_removal
 from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
@@ -88,6 +88,12 @@ def decide(request: RoleRequest, observed: Observed) -> Decision:
     if obstacle:
         return obstacle
     return _claim_grant_if_unclaimed(request, _decide_children(request, observed), observed)
+
+
+def decide_import(role: Body, marks: OwnershipMarks, observed: Observed) -> Decision:
+    """Creates the role's import if it is missing. Its result is left to `decide`."""
+    writes = () if observed.get(role) else decide_child(role, marks, observed).writes
+    return Decision(verdict=_waiting_verdict("The role is being looked up."), writes=writes)
 
 
 def _check_referenced_owners(request: RoleRequest, observed: Observed) -> Decision | None:

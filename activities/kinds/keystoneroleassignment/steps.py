@@ -19,7 +19,6 @@ from activities.api.kinds import (
 )
 from activities.api.payloads import TRANSPORT_RETRY_FAILED, PrefixState
 from activities.api.verdict import Verdict
-from activities.engine import references
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
 from activities.engine.steps import step
@@ -44,7 +43,7 @@ async def assign_role(ctx: StepContext) -> Decision:
         listed = await _list_for_comparison(ctx, projection)
         if edited := checks.check_not_edited(ctx.inputs, children, projection.observed):
             return Decision(verdict=edited)
-        request = await _read_request(ctx)
+        request = await _read_request(ctx, projection)
         if isinstance(request, Verdict):
             return Decision(verdict=request)
         await ctx.record_cluster()
@@ -54,7 +53,8 @@ async def assign_role(ctx: StepContext) -> Decision:
         of_others = [body for body in request.referenced_children.values() if body["kind"] not in own_kinds]
         await run_concurrently(projection.list(ctx.plane.namespace, own_kinds - listed), projection.get(*of_others))
         await read_assignment_references(ctx, projection)
-        await projection.get_before_creating(request.assignment, *request.referenced_children.values())
+        await projection.expect_missing(request.assignment)
+        await projection.get_before_creating(*request.referenced_children.values())
         if group:
             await projection.get_missing(manifests.domain(children, group))
         if revocations(ctx.marks, projection.observed):
@@ -92,11 +92,11 @@ async def _list_for_comparison(ctx: StepContext, projection: Projection) -> set[
     return GRANT_KINDS | _GROUP_KINDS
 
 
-async def _read_request(ctx: StepContext) -> decide.RoleRequest | Verdict:
+async def _read_request(ctx: StepContext, projection: Projection) -> decide.RoleRequest | Verdict:
     """Reads the referenced orders. Returns the False condition if the order is not allowed, or has to wait for them."""
     if refused := checks.check_role_and_group_allowed(ctx.inputs):
         return refused
-    referenced = await references.targets(ctx)
+    referenced = await membership.await_targets(ctx, partial(_import_role, ctx, projection), needs_password=False)
     if refused := checks.check_order(ctx.inputs, referenced):
         return refused
     member: Membership | GroupMembership
@@ -113,6 +113,17 @@ async def _read_request(ctx: StepContext) -> decide.RoleRequest | Verdict:
     )
 
 
+async def _import_role(ctx: StepContext, projection: Projection) -> None:
+    """Has K-ORC look up the role of an order that has no children yet."""
+    name = ctx.inputs.order.spec["role"]
+    if ctx.inputs.order.prefix is not PrefixState.FREE or len(name) > checks.LONGEST_ROLE:
+        return
+    role = manifests.role(ctx.children, name)
+    await ctx.record_cluster()
+    await projection.get_before_creating(role)
+    await projection.drive(partial(decide.decide_import, role, ctx.marks))
+
+
 async def _read_leases(ctx: StepContext, grant: Grant | None, projection: Projection) -> None:
     """Reads the Leases by which any order may have claimed the grant. `grant` is None while its ids are unknown."""
     if grant is None:
@@ -121,7 +132,7 @@ async def _read_leases(ctx: StepContext, grant: Grant | None, projection: Projec
     if grant.to_group:
         await projection.get_beside_planes(lease)
     else:
-        await projection.get_missing(lease)
+        await projection.expect_missing(lease)
 
 
 async def read_existing_grant(ctx: StepContext, projection: Projection) -> None:

@@ -30,7 +30,7 @@ from activities.keystone.logins import clouds, passwords
 from activities.keystone.logins.clouds import check_keystone_reachable, check_values_readable
 from activities.keystone.logins.passwords import RotationDelay, delay_until_writable
 from activities.keystone.steps.logins import deliver_password_of_unready_user, read_client_endpoint, read_secret
-from activities.keystone.steps.membership import targets_with_findings
+from activities.keystone.steps.membership import with_findings
 from activities.keystone.steps.removal import read_shared_user
 from activities.kinds.keystoneuser import kind, manifests, reasons
 from activities.kinds.keystoneuser.decide import (
@@ -172,7 +172,8 @@ async def _secret_values(ctx: StepContext, order: UserOrder) -> _SecretValues | 
     block = order.spec.secret
     scope = ProjectScope()
     if block is not None and block.project_ref is not None:
-        scope = project_scope(ctx.inputs, block.project_ref.name, await targets_with_findings(ctx))
+        targets = await with_findings(ctx, await references.targets(ctx))
+        scope = project_scope(ctx.inputs, block.project_ref.name, targets)
     # A problem with the project blocks only the first delivery. An existing Secret is still updated.
     if scope.rejection and not order.status.secret_name:
         return scope.rejection

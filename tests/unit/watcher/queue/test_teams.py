@@ -99,6 +99,11 @@ class Team(House):
             self.handler(kinds.KEYSTONE_USER).on_event(type_, body)
         await self.within(5)
 
+    async def start_many_other_users(self):
+        for number in range(9):
+            self.handler(kinds.KEYSTONE_USER).on_event("ADDED", order(f"new-{number}", "team-b"))
+        await self.within(5)
+
     async def at_once(self):
         return await self.within(0.3)
 
@@ -119,7 +124,20 @@ async def team():
 
 @pytest.mark.parametrize("names", [TEAM, TEAM[::-1]])
 @clock.virtual
-async def test_new_order_is_signalled_when_the_orders_that_it_needs_are_usable(team, names):
+async def test_few_new_orders_start_together_and_get_another_signal_only_after_a_report(team, names):
+    team.create(*names)
+    assert await team.at_once() == set(TEAM)
+    team.report("project", "Fine")
+    team.report("user", "Fine")
+    assert not await team.within(10) & {"role", "credential"}
+    team.report("role", "WaitingForUser")
+    assert await team.at_once() >= {"role"}
+
+
+@pytest.mark.parametrize("names", [TEAM, TEAM[::-1]])
+@clock.virtual
+async def test_new_order_of_a_batch_is_signalled_when_the_orders_that_it_needs_are_usable(team, names):
+    await team.start_many_other_users()
     signalled = set()
     for name in names:
         team.create(name)
@@ -135,6 +153,7 @@ async def test_new_order_is_signalled_when_the_orders_that_it_needs_are_usable(t
 
 @clock.virtual
 async def test_every_order_is_signalled_after_ten_minutes_and_its_wait_is_no_fault_of_temporal(team):
+    await team.start_many_other_users()
     team.create(*TEAM)
     assert await team.within(599) == {"project", "user"}
     assert team.queue.oldest == 0
@@ -145,6 +164,7 @@ async def test_every_order_is_signalled_after_ten_minutes_and_its_wait_is_no_fau
 @pytest.mark.parametrize("reason", ["Paused", "UserCollision", None])
 @clock.virtual
 async def test_orders_of_a_failed_or_missing_user_are_signalled_after_two_seconds(team, reason):
+    await team.start_many_other_users()
     team.create(*TEAM)
     await team.within(10)
     if reason:
@@ -279,6 +299,7 @@ async def test_request_of_a_person_never_waits(team, annotation, deleted):
         await team.delete_other_users(9)
         team.delete(*deleted)
     else:
+        await team.start_many_other_users()
         team.create(*TEAM)
     assert "role" not in await team.at_once()
     team.edit("role", annotations={annotation: "now"})
