@@ -1,6 +1,6 @@
 # The arguments of this image are those of `c5c3-orders`, such as `worker`, `watcher`, `run` or `doctor`. From the repository's root:
 #
-#   docker build -f deploy/image/Dockerfile -t REGISTRY/c5c3-orders:0.9.0 .
+#   docker build -f deploy/image/Dockerfile -t REGISTRY/c5c3-orders:0.10.0 .
 #
 # To pin both base images, as the release workflow does: --build-arg BASE=debian:bookworm-slim@sha256:... --build-arg TEMPORAL=...
 ARG BASE=debian:bookworm-slim
