@@ -6,6 +6,7 @@ C5C3_E2E_PICTURES   a folder for the screenshots; the source of those in `docs/i
 from __future__ import annotations
 
 import os
+import socket
 from collections.abc import Callable
 from pathlib import Path
 
@@ -15,7 +16,7 @@ from deploy.local import kube
 from tests.support.stack import browser
 from tests.support.stack.databases import estate, sealed
 from tests.support.stack.services import Service, account, catalog
-from tests.support.stack.stage import Stage, unique, until
+from tests.support.stack.stage import PLANES, Plane, Stage, condition, unique, until
 from tests.support.stack.tenants import Tenants
 
 pytestmark = pytest.mark.timeout(900)
@@ -78,6 +79,29 @@ async def test_ui_shows_what_a_database_order_waits_for(real_stack: Stage) -> No
         await order.is_ready()
         await order.delete()
         await order.gone()
+
+
+async def test_timeline_shows_why_a_quota_is_not_set_and_when_it_is_tried_again(real_stack, place, tmp_path):
+    plane = Plane(unique("cp"), unique("plane"))
+    with socket.create_server(("127.0.0.1", 0)) as closed:
+        nova = f"http://127.0.0.1:{closed.getsockname()[1]}/v2.1"
+    database = {"database": {"clusterRef": {"name": "mariadb"}}}
+    await real_stack.plane(plane, {"infrastructure": database, "services": {"keystone": {"mode": "Managed"}}}, "team-b")
+    entry = {"namespace": "team-b", "quotas": {"compute": {"cores": 4}}}
+    spec = {"namespaceAssignments": [entry], "quotaEndpoints": {"compute": nova}}
+    await kube.patch(real_stack.stack, "management", PLANES, plane.namespace, plane.name, {"spec": spec})
+    order = await place("limited", namespace="team-b", plane=plane).place()
+    try:
+        await until(order.live, lambda live: condition(live, "QuotasReady").get("reason") == "QuotasError")
+        async with browser.opened() as window:
+            where = await page(real_stack, order.workflow_id)
+            await window.shows(f"{where}/timeline", "settle", "QuotasError: next attempt at")
+            await window.picture(tmp_path / "quota.png")
+    finally:
+        await real_stack.delete("management", PLANES, plane.namespace, plane.name)
+        await order.delete()
+        await order.gone()
+        await real_stack.drop_plane(plane)
 
 
 @pytest.mark.row("T08")

@@ -69,6 +69,28 @@ async def test_teardown_runs_under_the_same_id_and_ends_by_releasing_the_finaliz
         assert world.count("provision_project") == 1
 
 
+@pytest.mark.parametrize("obstacle", [None, "signal", "earlier run"])
+async def test_teardown_begins_without_examine_unless_its_admission_may_be_outdated(serve: Serve, obstacle) -> None:
+    world = FakeWorld("handed-over")
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.idle(1)
+        if obstacle != "earlier run":
+            await flow.outlive_earlier_runs()
+        world.delete()
+        world.hold = {"admit": (admission := Stop())}
+        await flow.send_signal()
+        await admission.reached()
+        if obstacle == "signal":
+            await flow.send_signal()
+        admission.go_on()
+        await until(lambda: type_of(flow), lambda type_: type_ == "KeystoneProjectTeardown")
+        if obstacle == "earlier run":
+            await flow.pass_time(seconds=30)
+        await flow.ended()
+        assert (world.count("examine"), world.live) == (1 if obstacle else 0, None)
+
+
 async def test_order_that_vanished_while_its_finalizer_was_added_is_still_torn_down(serve: Serve) -> None:
     """The API server deletes an object that had no finalizer when the request began, even if one was added since."""
     world = FakeWorld("raced")

@@ -2,10 +2,11 @@
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from random import Random
 
 import pytest
 
-from activities.api.kinds import POD
+from activities.api.kinds import POD, POD_CONTROLLERS
 from activities.api.payloads import ObservedOrder
 from activities.api.times import rfc3339
 from activities.clients.kube.target import validated_object
@@ -13,6 +14,7 @@ from activities.workloads import decide, replacements
 from activities.workloads.consumers import EVICT, ReplacedSecret, _parse
 from activities.workloads.replacements import Replacement, pending_replacement, unevicted_pod
 from tests.support import pods
+from tests.support.arbitrary_json import distorted
 from tests.support.registry import REGISTRY
 
 T0 = datetime(2027, 1, 1, tzinfo=UTC)
@@ -156,3 +158,38 @@ def test_pod_with_many_containers_and_mounts_has_a_limited_summary():
     }
     status = {"containerStatuses": [{"name": name, "state": {"running": {"startedAt": at(-1)}}} for name in names]}
     assert len(_parse({"metadata": {"name": "a", "uid": "a"}, "spec": spec, "status": status}).consumers) == 100
+
+
+def test_pod_that_only_mounts_the_whole_secret_is_left_alone_and_a_sub_path_is_not():
+    owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "web", "namespace": "a", "uid": "1"}}
+    body = {**pods.pod("a", owner), "status": pods.running(T0 - HOUR)}
+    body["metadata"] |= {"uid": "a", "creationTimestamp": at(-1)}
+    body["spec"]["volumes"] = [{"name": "login", "secret": {"secretName": SECRET.name}}]
+    body["spec"]["containers"][0]["volumeMounts"] = [mount := {"name": "login", "mountPath": "/etc/openstack"}]
+    assert decide.stale_workloads([_parse(body)], SECRET) == []
+    mount["subPath"] = "clouds.yaml"
+    assert len(decide.stale_workloads([_parse(body)], SECRET)) == 1
+
+
+def test_arbitrary_pods_and_controllers_of_a_target_cluster_give_a_short_report():
+    dice, controller = Random(133), pods.controller("StatefulSet", "web", "a", 1)
+    controller["metadata"] |= {"uid": "1", "resourceVersion": "1"}
+    controller["spec"]["minReadySeconds"] = 5
+    body = {**pods.pod("a", controller, SECRET.name, annotations={EVICT: "true"}), "status": pods.running(T0 - HOUR)}
+    body["metadata"] |= {"uid": "a", "resourceVersion": "1", "creationTimestamp": at(-1), "deletionTimestamp": None}
+    items = [{"key": "clouds.yaml", "path": "clouds.yaml"}]
+    sources = [{"secret": {"name": SECRET.name, "items": items}}]
+    body["spec"]["volumes"] = [{"name": "login", "projected": {"sources": sources}}]
+    body["spec"]["containers"][0] |= {
+        "env": [{"name": "FILE", "value": "clouds.yaml", "valueFrom": {"secretKeyRef": {"name": "x", "key": "url"}}}],
+        "volumeMounts": [{"name": "login", "subPathExpr": "$(FILE)"}],
+    }
+    reports = 0
+    for _ in range(1500):
+        returned = filter(None, (validated_object(POD, distorted(dice, body, 0.03)) for _ in range(2)))
+        owner = validated_object(POD_CONTROLLERS[2], distorted(dice, controller, 0.05))
+        workloads = decide.stale_workloads(list(map(_parse, returned)), SECRET)
+        waits = [(each, wait) for each in workloads if (wait := each.obstacle or each.wait(owner, NOW))]
+        assert len(decide.report(Replacement(T0, None), waits, T0, NOW).verdict.message) < 3000
+        reports += bool(waits)
+    assert reports > 100
