@@ -15,14 +15,14 @@ class Requests(NamedTuple):
 
 
 EXPECTED = {
-    "KeystoneProject": Requests(21, 6, 25),
-    "KeystoneUser": Requests(36, 14, 33),
-    "KeystoneRoleAssignment": Requests(29, 13, 31),
-    "KeystoneApplicationCredential": Requests(47, 24, 49),
-    "KeystoneService": Requests(76, 24, 75),
-    "KeystoneCatalogEntry": Requests(46, 8, 29),
-    "MariaDBDatabase": Requests(49, 14, 61),
-    "RabbitMQVhost": Requests(46, 20, 43),
+    "KeystoneProject": Requests(21, 6, 26),
+    "KeystoneUser": Requests(36, 14, 34),
+    "KeystoneRoleAssignment": Requests(29, 13, 32),
+    "KeystoneApplicationCredential": Requests(47, 24, 50),
+    "KeystoneService": Requests(76, 24, 76),
+    "KeystoneCatalogEntry": Requests(46, 8, 30),
+    "MariaDBDatabase": Requests(49, 14, 62),
+    "RabbitMQVhost": Requests(46, 20, 44),
 }
-TEAM_UNTIL_READY = 160
-TEAM_UNTIL_DELETED = 163
+TEAM_UNTIL_READY = 172
+TEAM_UNTIL_DELETED = 167
