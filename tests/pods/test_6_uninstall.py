@@ -51,7 +51,7 @@ def test_uninstall_is_refused_until_the_orders_are_deleted(cluster):
 
 async def test_release_with_a_wrong_image_tag_is_uninstalled_without_hooks(cluster):
     cluster.install({"image": {"tag": "wrong"}}, wait=False)
-    with pytest.raises(AssertionError, match="timed out"):
+    with pytest.raises(AssertionError, match="deadline exceeded"):
         cluster.helm("uninstall", "--timeout=5s")
     cluster.helm("uninstall", "--no-hooks")
     cluster.sh(f"{KUBECTL} delete job c5c3-orders-uninstall")
