@@ -17,7 +17,7 @@ class Requests(NamedTuple):
 EXPECTED = {
     "KeystoneProject": Requests(21, 6, 26),
     "KeystoneUser": Requests(36, 14, 34),
-    "KeystoneRoleAssignment": Requests(29, 13, 32),
+    "KeystoneRoleAssignment": Requests(28, 13, 32),
     "KeystoneApplicationCredential": Requests(47, 24, 50),
     "KeystoneService": Requests(76, 24, 76),
     "KeystoneCatalogEntry": Requests(46, 8, 30),
