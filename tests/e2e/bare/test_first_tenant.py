@@ -33,7 +33,7 @@ from tests.support import shown
 from tests.support.audit import Audit, writes
 from tests.support.command_line import Output, closed_port, failed, found
 from tests.support.deploy.helm import PRODUCT, merged
-from tests.support.deploy.installed import SYSTEM, Installed
+from tests.support.deploy.installed import SYSTEM, Installed, with_fewer_columns
 from tests.support.pages import blocks, commands_under
 from tests.support.stack.admins import administrator, saved
 from tests.support.stack.fixtures import instance
@@ -300,6 +300,9 @@ async def test_the_chart_with_an_external_temporal_replaces_run_and_needs_no_oth
         await person.shell().run(PREPARE.text)  # the tutorial's end has deleted the plane's namespace
         async with person.running() as run:
             await product.helm("install", "c5c3-orders", PRODUCT, "--take-ownership", values=values)
+            # Helm 4 would report a conflict with kubectl, unless the first command has named Helm's field manager.
+            for chart in (with_fewer_columns(product, 1), PRODUCT):
+                await product.helm("upgrade", "c5c3-orders", chart, values=values)
             await run.ready()
             worker = await product.start("worker")
             await product.run("watcher")

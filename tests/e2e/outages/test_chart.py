@@ -6,19 +6,16 @@ import asyncio
 import base64
 from collections.abc import AsyncIterator, Callable
 from ipaddress import ip_address
-from pathlib import Path
 
 import psutil
 import pytest
 import pytest_asyncio
-import yaml
 
 from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube
-from tests.support.archives import unpack
 from tests.support.audit import Audit
 from tests.support.deploy.helm import PRODUCT, STANDALONE, Helm, merged
-from tests.support.deploy.installed import ASSIGNED, RELEASES, SYSTEM, Installed, installed
+from tests.support.deploy.installed import ASSIGNED, RELEASES, SYSTEM, Installed, installed, with_fewer_columns
 from tests.support.stack.kinds import orders_of_every_kind
 from tests.support.stack.stage import ORDERS, Order, Stage
 from watcher.settings import WatcherSettings
@@ -83,7 +80,7 @@ async def test_helm_upgrade_updates_the_crds_and_leaves_existing_orders_unchange
         return [each["name"] for each in definition["spec"]["versions"][0]["additionalPrinterColumns"]]
 
     now = await columns()
-    await product.helm("upgrade", RELEASE, before(product, columns=1), values=product.values)
+    await product.helm("upgrade", RELEASE, with_fewer_columns(product, 1), values=product.values)
     assert await columns() == now[:1]
     await product.helm("upgrade", RELEASE, PRODUCT, values=merged(product.values, {"worker": {"replicas": 3}}))
     assert await columns() == now
@@ -135,19 +132,6 @@ async def test_orders_stay_served_through_a_helm_upgrade_to_standalone_mode_and_
     assert await earlier.live() == before
     asked = log.since(mark, f"system:serviceaccount:{SYSTEM}:c5c3-operator")
     assert [request for request in asked if request.code in (401, 403)] == []
-
-
-def before(product: Installed, *, columns: int) -> Path:
-    """The chart with fewer printer columns of KeystoneProjects."""
-    product.tool.run("package", PRODUCT, "--destination", product.folder)
-    (package,) = product.folder.glob("*.tgz")
-    unpack(package, product.folder / "before")
-    chart = product.folder / "before" / RELEASE
-    file = chart / "files" / "crds" / "keystoneprojects.yaml"
-    definition = yaml.safe_load(file.read_text())
-    del definition["spec"]["versions"][0]["additionalPrinterColumns"][columns:]
-    file.write_text(yaml.safe_dump(definition))
-    return chart
 
 
 async def test_uninstall_guard_assumes_that_an_unreachable_cluster_has_orders(product: Installed) -> None:

@@ -26,6 +26,7 @@ from deploy.local.part import Stack
 from deploy.local.parts import external_plane, operator, temporal
 from deploy.local.parts.crds import load
 from tests import ROOT
+from tests.support.archives import unpack
 from tests.support.deploy.helm import ACCESS, DEPLOY, PRODUCT, Helm, Object, variables
 from tests.support.stack.stage import PLANES, Stage, until
 from tests.support.worker.program import Program, free_port
@@ -218,3 +219,16 @@ async def _forget_rights(stage: Stage, cluster: str) -> None:
         if one["kind"] != "Namespace":
             meta = one["metadata"]
             await stage.delete(cluster, one["kind"].lower(), meta.get("namespace"), meta["name"])
+
+
+def with_fewer_columns(product: Installed, columns: int) -> Path:
+    """The chart with fewer printer columns of KeystoneProjects."""
+    product.tool.run("package", PRODUCT, "--destination", product.folder)
+    (package,) = product.folder.glob("*.tgz")
+    unpack(package, product.folder / "before")
+    chart = product.folder / "before" / "c5c3-orders"
+    file = chart / "files" / "crds" / "keystoneprojects.yaml"
+    definition = yaml.safe_load(file.read_text())
+    del definition["spec"]["versions"][0]["additionalPrinterColumns"][columns:]
+    file.write_text(yaml.safe_dump(definition))
+    return chart
