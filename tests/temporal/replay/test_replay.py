@@ -96,7 +96,8 @@ async def test_explain_finds_the_reconciliations_in_a_history(clock_env) -> None
     assert any(step.name == "report" and step.outcome == "status written" for step in every)
     assert any("NamespaceNotAssigned" in step.outcome for step in every if step.name == "admit")
     torn = [step for one in await reconciliations(scenarios.is_deleted, 1) for step in one.steps]
-    assert torn[0].name == "examine"
+    assert torn[0].name == "remove_project"
+    assert torn[0].read_uid, "`explain` shows only the run of an order with this UID"
     assert any(step.outcome.startswith("remaining: ") for step in torn)
 
 

@@ -164,6 +164,10 @@ async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> 
         name = event.activity_task_scheduled_event_attributes.activity_type.name
         step = await _explain_step(client, event, ends.get(event.event_id), attempts.get(event.event_id, 1))
         # The history does not mark reconciliations, so each is recognized by the activity that begins it.
+        if name not in _FIRST_STEPS and not passes:
+            # A teardown can begin with a compensation, whose input has the order that the previous run has read.
+            inputs = await client.data_converter.decode(event.activity_task_scheduled_event_attributes.input.payloads)
+            step = step.model_copy(update={"read_uid": _uid_in(next(iter(inputs), None))})
         if name in _FIRST_STEPS or not passes:
             steps = []
             passes.append(Reconciliation(at=step.at, causes=tuple(dict.fromkeys(causes))))
@@ -213,8 +217,8 @@ async def _explain_step(
         payloads = end.activity_task_completed_event_attributes.result.payloads
         result = (await client.data_converter.decode(payloads))[0] if payloads else None
         outcome = _summarize_result(step.name, result)
-        if step.name in _FIRST_STEPS and isinstance(result, dict):
-            step = step.model_copy(update={"read_uid": (result.get("order") or {}).get("uid", "")})
+        if step.name in _FIRST_STEPS:
+            step = step.model_copy(update={"read_uid": _uid_in(result)})
     elif end.HasField("activity_task_failed_event_attributes"):
         failed = True
         outcome = await _failure_message(client, end.activity_task_failed_event_attributes.failure)
@@ -224,6 +228,10 @@ async def _explain_step(
     elif end.HasField("activity_task_canceled_event_attributes"):
         outcome = "canceled by a signal"
     return step.model_copy(update={"seconds": seconds, "failed": failed, "outcome": outcome})
+
+
+def _uid_in(payload: Any) -> str:
+    return str((payload.get("order") or {}).get("uid", "")) if isinstance(payload, dict) else ""
 
 
 def _summarize_result(name: str, result: Any) -> str:
