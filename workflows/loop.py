@@ -153,6 +153,7 @@ class OrderWorkflow:
         timer = waiting.Timer(self.requests)
         wake_cause = WakeCause.EVENT
         while True:
+            timer.cancel_if_due()
             started_at = self._begin_reconcile()
             try:
                 pause = await self._try_reconcile()

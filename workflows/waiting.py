@@ -200,6 +200,11 @@ class Timer:
         self._date = date
         self._task = asyncio.create_task(self._wake_at(date, purpose)) if date else None
 
+    def cancel_if_due(self) -> None:
+        """Call it when a reconciliation begins, which makes one for a date that has passed unnecessary."""
+        if self._task is not None and self._date is not None and self._date <= workflow.now():
+            self.set(None, "")
+
     async def _wake_at(self, date: datetime, purpose: str) -> None:
         left = (date - workflow.now()).total_seconds()
         # A worker with a slow clock can return a date in the past. Wait briefly in that case, to avoid a busy loop.
