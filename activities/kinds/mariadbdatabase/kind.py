@@ -110,7 +110,7 @@ DROP_USERS = AccessCutoff(
 
 def skipped_delivery(provision: Verdict) -> Verdict:
     """Returns `DeliveryReady` for a delivery that is skipped because `DatabaseReady` is False."""
-    message = f"There is no credential to deliver while DatabaseReady reads {provision.reason}."
+    message = f"There is no credential to deliver while DatabaseReady reports {provision.reason}."
     return not_ready(reasons.DELIVERY_READY, reasons.WAITING_FOR_CREDENTIALS, message, provision.requeue_after)
 
 

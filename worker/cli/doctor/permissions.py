@@ -247,7 +247,7 @@ async def check_permissions(
             f"{subject_name} cannot evict pods that use a replaced credential, because it is not allowed to"
             f" {'; '.join(_describe_permissions(denied))}"
         )
-        advice = f"upgrade the chart with evictPods=true, or apply {manifest}. Otherwise, use Reloader"
+        advice = f"upgrade that cluster's chart with evictPods=true, or apply {manifest}. Otherwise, use Reloader"
         results.append(warn(area, text, advice))
     return results
 
