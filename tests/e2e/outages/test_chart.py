@@ -80,7 +80,8 @@ async def test_helm_upgrade_updates_the_crds_and_leaves_existing_orders_unchange
         return [each["name"] for each in definition["spec"]["versions"][0]["additionalPrinterColumns"]]
 
     now = await columns()
-    await product.helm("upgrade", RELEASE, with_fewer_columns(product, 1), values=product.values)
+    # The stack has applied the CRDs under its own field manager, so the upgrade notes ask for this option once.
+    await product.helm("upgrade", RELEASE, with_fewer_columns(product, 1), "--force-conflicts", values=product.values)
     assert await columns() == now[:1]
     await product.helm("upgrade", RELEASE, PRODUCT, values=merged(product.values, {"worker": {"replicas": 3}}))
     assert await columns() == now
