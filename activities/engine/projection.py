@@ -16,7 +16,7 @@ from activities.api.child import Child
 from activities.api.children import first_differing_field
 from activities.api.concurrency import run_concurrently
 from activities.api.decision import Body, ObjectKey, Observed, Write, WriteOperation, mention, reference_to
-from activities.api.kinds import KORC_GROUP, LEASE, SECRET, Kind
+from activities.api.kinds import LEASE, SECRET, Kind
 from activities.api.order import OrderRef
 from activities.api.ownership import OwnershipMarks
 from activities.api.payloads import TRANSPORT_RETRY_FAILED, StepInput
@@ -103,12 +103,11 @@ class DecisionWriter:
     async def perform(self, writes: Iterable[Write]) -> None:
         """Performs the writes in order. Consecutive creates, applies or deletes of one kind run concurrently.
 
-        So do consecutive deletes of K-ORC's kinds, because its finalizers keep what another object still needs.
         All of those finish before the first failure is raised. Claims are sequential, because two orders that want the
         same two identities could otherwise get one each.
         """
         self._name_was_taken = False
-        for (act, _), alike in groupby(writes, key=_batch_of):
+        for (act, _), alike in groupby(writes, key=lambda write: (write.operation, write.kind)):
             if self._name_was_taken:
                 # A create has found an existing object that the decision did not know about. Skip the remaining writes,
                 # because they could refer to that object.
@@ -256,11 +255,6 @@ class DecisionWriter:
 
     def _log_fields(self, write: Write) -> dict[str, str]:
         return {"order": self._ref.workflow_id, "child": f"{write.kind} {write.namespace}/{write.name}"}
-
-
-def _batch_of(write: Write) -> tuple[WriteOperation, Kind | None]:
-    is_unordered = write.operation is WriteOperation.DELETE and write.kind.group == KORC_GROUP
-    return write.operation, None if is_unordered else write.kind
 
 
 def _at_version(body: Object, version: str) -> Object:

@@ -57,9 +57,7 @@ async def test_teardown_deletes_the_project_confirms_that_and_then_releases_the_
     print(len(asked), "requests:", *asked, sep="\n  ")
     assert removal.remaining == ()
     assert await world.find(ref) is None
-    writes = [f"{one.verb} {one.resource}" for one in asked if one.verb in WRITES]
-    writes[7:9] = sorted(writes[7:9])  # the last proof and the search are deleted side by side
-    assert writes == [
+    assert [f"{one.verb} {one.resource}" for one in asked if one.verb in WRITES] == [
         "patch projects", "delete projects",  # the record, and the project
         "create domains", "create projects", "delete domains", "create domains",  # the search between two proofs
         "delete projects", "delete domains", "delete projects",
