@@ -163,7 +163,7 @@ async def test_an_uninstall_is_refused_while_there_are_orders(product: Installed
     words, said = await asyncio.gather(product.play_guard(), product.helm_refuses("uninstall", RELEASE))
     assert f"KeystoneProject {order.namespace}/{order.name}" in words
     assert f"{afar.namespace}/{afar.name} on cluster edge-1 must be deleted first" in words
-    assert "c5c3-orders-uninstall failed" in said
+    assert "c5c3-orders-uninstall not ready. status: Failed" in said
     for kind, name in (("deployments", "c5c3-orders-worker"), ("serviceaccounts", "c5c3-operator")):
         assert await product.get(kind, name)
 
