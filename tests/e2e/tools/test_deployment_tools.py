@@ -72,7 +72,7 @@ async def token(stage, clouds_yaml):
 TEMPLATE = "chart/templates/database.yaml"
 UNREADY_POD = "{apiVersion: v1, kind: Pod, metadata: {name: ledger}, spec: {containers: [{name: web, image: web}]}}"
 CANCELED_INSTALLATION = """
-helm install ledger ./chart -n team-a --atomic --wait-for-jobs --timeout 2m &
+helm install ledger ./chart -n team-a --rollback-on-failure --wait-for-jobs --timeout 2m &
 kubectl wait mdbdb/ledger-db -n team-a --for=create --timeout=1m
 c5c3-orders wait mdbdb/ledger-db -n team-a
 kill $!
@@ -126,10 +126,12 @@ async def test_helm_keeps_data_and_password_through_upgrade_and_rollback(reader,
     await migrate(reader, 1)
     await check_unchanged()
     recipes.save(reader.folder, {"chart/templates/pod.yaml": UNREADY_POD})
-    assert "has been rolled back" in await reader.run("! helm upgrade ledger ./chart -n team-a --atomic --timeout 10s")
+    assert "has been rolled back" in await reader.run(
+        "! helm upgrade ledger ./chart -n team-a --rollback-on-failure --timeout 10s"
+    )
     await check_unchanged()
     # This replaces the whole object, so the operator has to restore its finalizer.
-    await reader.run("helm upgrade ledger ./chart -n team-a --force")
+    await reader.run("helm upgrade ledger ./chart -n team-a --force-replace --server-side=false")
     await until(database.live, lambda live: live["metadata"].get("finalizers"))
     await check_unchanged()
 
@@ -151,7 +153,7 @@ async def test_helm_deletes_the_order_when_it_undoes_the_revision_that_added_it(
 
     await reader.run("helm uninstall ledger -n team-a")
     reader.edit(TEMPLATE, "Retain", "Delete")
-    assert "atomic" in await reader.run(CANCELED_INSTALLATION)
+    assert "rollback-on-failure" in await reader.run(CANCELED_INSTALLATION)
     await database.gone()
     assert not await database.has_schema()
 
