@@ -23,13 +23,13 @@ async def test_each_effect_of_a_project_is_logged_once(real_stack: Stage, place:
     await order.gone()
     assert await log.effects(order.workflow_id) == {
         "finalizer set": 1,
-        "child created Project": 2,  # the probe, and the one that is managed
+        "child created Project": 4,  # the probe, the managed one, and the deletion's record and search
         "identity claimed Lease": 1,
         "child changed Project": 1,  # its id is recorded
-        "child created Domain": 1,  # shows that Keystone answers before the deletion
-        "child deleted Project": 2,
+        "child created Domain": 2,  # show that Keystone responds before and after that search
+        "child deleted Project": 4,
         f"deleting project {status['projectName']!r} ({status['projectID']}) in Keystone Project": 1,
-        "child deleted Domain": 1,
+        "child deleted Domain": 2,
         "finalizer released": 1,
     }
     complete(log.lines(order.workflow_id))
@@ -54,7 +54,7 @@ async def test_each_effect_of_a_keystoneservice_is_logged_once(
     once = ("requested a new password", "finalizer set", "finalizer released",
             "child created PushSecret", "child created ExternalSecret", "child created RoleAssignment")  # fmt: skip
     assert {what: done[what] for what in once} == dict.fromkeys(once, 1)
-    assert done["child created Endpoint"] == 2  # the order's, and the search for others' before the deletion
+    assert done["child created Endpoint"] == 3  # the order's, its deletion's record, and the search for others
     assert done["identity claimed Lease"] == 3  # service, user and project
     passwords = [
         line["child"]
