@@ -211,9 +211,10 @@ class TeardownWorkflow(OrderWorkflow):
         await super().reconcile_loop()
 
     async def reconcile(self) -> None:
-        admission, self.examined = self.examined, None
-        if admission is None:
-            admission = await self._examine()
+        if self.examined is None:
+            admission = await self.step(payloads.EXAMINE, self.ref, f"examine {self.ref.key}")
+        else:
+            admission, self.examined = self.examined, None
         self.observe(admission)
         if admission.state is payloads.LifecycleState.PRESENT:
             # The order has been recreated with the same name, so switch back to the provisioning workflow.
@@ -234,9 +235,6 @@ class TeardownWorkflow(OrderWorkflow):
             await self.report(Outcome(verdicts=()), note=f"Deletion waits: {self.order.paused}")
         else:
             await self._remove_and_release(admission)
-
-    async def _examine(self) -> payloads.AdmissionResult:
-        return await self.step(payloads.EXAMINE, self.ref, f"examine {self.ref.key}")
 
     def replacement_verdicts(self) -> tuple[Verdict, ...]:
         """Returns a `Deleting` verdict for each False condition. No step runs any more that would update its cause."""

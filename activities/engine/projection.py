@@ -286,7 +286,7 @@ A controller reacts in about a second, and an event received here saves a signal
 _LAST_WAKE_UP_SECONDS = 2.0
 """This close to the step's deadline, a wake-up is left to the next reconciliation."""
 _MOST_ROUNDS = 50
-"""Maximum rounds of writes in one step. The deletion of a service needs about thirty."""
+"""Maximum rounds of writes in one step. The deletion of a service needs more than twenty."""
 _MOST_ALIKE = 3
 """Maximum consecutive rounds with identical writes. More mean that the writes are being reverted."""
 
@@ -430,12 +430,17 @@ class Projection:
         self._cache.changed.clear()
         return await self._subscriptions.change(deadline, from_other_order=True)
 
-    async def wait_while(self, holds: Callable[[Observed], bool]) -> None:
-        """Waits a few seconds at most, while other activities change the followed objects."""
-        deadline = time.monotonic() + LINGER_SECONDS
+    async def wait_while(self, holds: Callable[[Observed], bool], deadline: float | None = None) -> bool:
+        """Waits while other activities change the objects. True if `holds` is still true at the deadline.
+
+        deadline  a `time.monotonic()`, by default `LINGER_SECONDS` from now
+        """
+        if deadline is None:
+            deadline = time.monotonic() + LINGER_SECONDS
         while holds(self.observed):
             if not await self.next_change(deadline):
-                return
+                return True
+        return False
 
     async def drive(self, decide: Callable[[Observed], D]) -> D:
         """Decides and writes until no write is due, waiting briefly for the effect of each round."""

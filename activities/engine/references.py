@@ -270,10 +270,7 @@ async def _has_children(source: StepContext, reference: Reference, deadline: flo
 async def _any_remains(source: StepContext, kind: Kind, matches: Callable[[Child], bool], deadline: float) -> bool:
     async with source.projection_over({}, optional_kinds=[kind]) as projection:
         await projection.list(source.inputs.order.plane_namespace, [kind])
-        while any(map(matches, projection.observed.of_kind(kind))):
-            if not await projection.next_change(deadline):
-                return True
-    return False
+        return await projection.wait_while(lambda observed: any(map(matches, observed.of_kind(kind))), deadline)
 
 
 def _blocked_verdict(ctx: StepContext, reference: Reference, holders: Sequence[Meta]) -> Verdict:
