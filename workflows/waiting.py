@@ -201,7 +201,7 @@ class Timer:
         self._task = asyncio.create_task(self._wake_at(date, purpose)) if date else None
 
     def cancel_if_due(self) -> None:
-        """Call it when a reconciliation begins, which makes one for a date that has passed unnecessary."""
+        """Cancels the timer if its date has passed, because the reconciliation that is beginning covers that date."""
         if self._task is not None and self._date is not None and self._date <= workflow.now():
             self.set(None, "")
 

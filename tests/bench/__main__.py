@@ -167,7 +167,7 @@ def main() -> int:
         nargs="*",
         choices=round_trips.SCENARIOS,
         metavar="SCENARIO",
-        help=f"only count sequential round trips, on any machine: {', '.join(round_trips.SCENARIOS)} (all)",
+        help=f"only count sequential round trips: {', '.join(round_trips.SCENARIOS)} (all)",
     )
     parser.add_argument("--runs", type=int, default=20, help="rounds of one order at a time (20)")
     parser.add_argument("--batch", type=_counts, default=[10, 200], help="sizes of batches, or 0 for none (10,200)")

@@ -1,4 +1,4 @@
-"""A clock that counts sequential round trips, whatever the load of the machine.
+"""A clock that counts sequential round trips.
 
 The proxies hold every request until no thread of the stack can run, and then release all at once. That is one tick.
 The ticks between two moments are the longest chain of round trips between them. Computation counts as nothing.

@@ -1,7 +1,7 @@
 """`make bench ARGS=--round-trips`: the sequential round trips until an order is Ready, rotated and deleted.
 
-It counts those to the API server, Temporal and Keystone, by every client. The counts need no quiet machine, and are
-good to about three. They ignore processor time, so they overstate what a change gains.
+It counts those to the API server, Temporal and Keystone, by every client. The counts are good to about three, unless
+the machine is so overloaded that a step's wait times out. They ignore processor time, so they overstate a gain.
 """
 
 from __future__ import annotations

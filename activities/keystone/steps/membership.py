@@ -48,8 +48,8 @@ Targets = dict[str, list[Object]]
 # The watcher starts the orders of a new team together, and they wait for each other inside their steps.
 #
 # A KeystoneUser writes its first status only after it has delivered its password, which a role does not need. Until
-# then, a role assignment goes by the user's child. Every other order's status follows its child at once, except that a
-# project's quotas come in between, as they have to.
+# then, a role assignment checks the user's child instead. It does wait for the project's status, because the quotas are
+# set before that is written, and have to precede the first role.
 
 
 async def await_targets(

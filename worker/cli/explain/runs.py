@@ -163,11 +163,11 @@ async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> 
             continue
         name = event.activity_task_scheduled_event_attributes.activity_type.name
         step = await _explain_step(client, event, ends.get(event.event_id), attempts.get(event.event_id, 1))
-        # The history does not mark reconciliations, so each is recognized by the activity that begins it.
         if name not in _FIRST_STEPS and not passes:
             # A teardown can begin with a compensation, whose input has the order that the previous run has read.
             inputs = await client.data_converter.decode(event.activity_task_scheduled_event_attributes.input.payloads)
             step = step.model_copy(update={"read_uid": _uid_in(next(iter(inputs), None))})
+        # The history does not mark reconciliations, so each is recognized by the activity that begins it.
         if name in _FIRST_STEPS or not passes:
             steps = []
             passes.append(Reconciliation(at=step.at, causes=tuple(dict.fromkeys(causes))))

@@ -164,8 +164,8 @@ def test_pod_that_only_mounts_the_whole_secret_is_left_alone_and_a_sub_path_is_n
     owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "web", "namespace": "a", "uid": "1"}}
     body = {**pods.pod("a", owner), "status": pods.running(T0 - HOUR)}
     body["metadata"] |= {"uid": "a", "creationTimestamp": at(-1)}
-    body["spec"]["volumes"] = [{"name": "login", "secret": {"secretName": SECRET.name}}]
-    body["spec"]["containers"][0]["volumeMounts"] = [mount := {"name": "login", "mountPath": "/etc/openstack"}]
+    body["spec"]["volumes"] = [{"name": "credentials", "secret": {"secretName": SECRET.name}}]
+    body["spec"]["containers"][0]["volumeMounts"] = [mount := {"name": "credentials", "mountPath": "/etc/openstack"}]
     assert decide.stale_workloads([_parse(body)], SECRET) == []
     mount["subPath"] = "clouds.yaml"
     assert len(decide.stale_workloads([_parse(body)], SECRET)) == 1
@@ -179,10 +179,10 @@ def test_arbitrary_pods_and_controllers_of_a_target_cluster_give_a_short_report(
     body["metadata"] |= {"uid": "a", "resourceVersion": "1", "creationTimestamp": at(-1), "deletionTimestamp": None}
     items = [{"key": "clouds.yaml", "path": "clouds.yaml"}]
     sources = [{"secret": {"name": SECRET.name, "items": items}}]
-    body["spec"]["volumes"] = [{"name": "login", "projected": {"sources": sources}}]
+    body["spec"]["volumes"] = [{"name": "credentials", "projected": {"sources": sources}}]
     body["spec"]["containers"][0] |= {
         "env": [{"name": "FILE", "value": "clouds.yaml", "valueFrom": {"secretKeyRef": {"name": "x", "key": "url"}}}],
-        "volumeMounts": [{"name": "login", "subPathExpr": "$(FILE)"}],
+        "volumeMounts": [{"name": "credentials", "subPathExpr": "$(FILE)"}],
     }
     reports = 0
     for _ in range(1500):
