@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import shlex
+import shutil
 from base64 import b64encode
 from dataclasses import dataclass
 from pathlib import Path
@@ -224,7 +225,7 @@ async def terraform(real_stack, reader):
     """Follows the recipe, and yields a function that runs further commands with its environment."""
     tofu, plugins = await opentofu.provide(real_stack.stack.home)
     reader.install("terraform", tofu)
-    recipes.save(reader.folder, recipes.files("Terraform"))
+    shutil.copy(recipes.FOLDER / "main.tf", reader.folder)
     (commands,) = commands_under(recipes.PAGE, "Terraform")
     export, init, apply = commands.splitlines()
 
@@ -272,7 +273,7 @@ async def test_terraform_reads_a_working_password_after_rotation_and_replacement
     reader.edit("main.tf", '"renamed"', '"forge"')
     reader.edit("main.tf", protection, "")
 
-    recipes.save(reader.folder, recipes.files("Orders that refer to each other"))
+    shutil.copy(recipes.FOLDER / "team.tf", reader.folder)
     reader.edit("team.tf", "Retain", "Delete")
     await terraform("terraform apply && c5c3-orders wait ksappcred/forge-app -n team-ext")
     # Without `depends_on`, this could start with a deletion that the other orders block.
@@ -286,7 +287,7 @@ async def test_terraform_reads_a_working_password_after_rotation_and_replacement
 
 async def test_ansible_reads_a_working_password_after_rotation_and_is_idempotent(real_stack, reader):
     reader.install("ansible-playbook", await venvs.provide(real_stack.stack.home, "ansible") / "bin/ansible-playbook")
-    recipes.save(reader.folder, recipes.files("Ansible"))
+    shutil.copy(recipes.FOLDER / "playbook.yaml", reader.folder)
     (play,) = commands_under(recipes.PAGE, "Ansible")
     saved = reader.folder / "clouds.yaml"
     try:

@@ -14,6 +14,7 @@ from deploy.local.provide.golang import run_go
 from deploy.local.provide.programs import FLAGS, UNOPTIMIZED
 from tests import ROOT
 from tests.support.deploy.helm import Object
+from tests.support.deploy.recipes import FOLDER
 from tests.support.pages import blocks
 
 PAGE = ROOT / "docs" / "how-to" / "install-from-git.md"
@@ -25,7 +26,7 @@ def examples() -> list[Object]:
 
 
 def script() -> str:
-    (settings,) = [one["data"] for one in examples() if "data" in one]
+    settings = yaml.safe_load((FOLDER / "argocd-health.yaml").read_text())["data"]
     return str(yaml.safe_load(settings["resource.customizations"])["c5c3.io/*"]["health.lua"])
 
 

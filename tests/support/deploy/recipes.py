@@ -8,11 +8,12 @@ from tests import ROOT
 from tests.support.pages import blocks_under
 
 PAGE = ROOT / "docs" / "how-to" / "deployment-tools.md"
+FOLDER = ROOT / "deploy" / "samples" / "recipes"
+"""The longer files, to which the pages link."""
 
 
 def files(heading: str) -> dict[str, str]:
-    texts = [block.text for language in ("yaml", "terraform") for block in blocks_under(PAGE, heading, language)]
-    return {text.splitlines()[0].removeprefix("# "): text for text in texts}
+    return {block.text.splitlines()[0].removeprefix("# "): block.text for block in blocks_under(PAGE, heading, "yaml")}
 
 
 def kustomize_files() -> dict[str, str]:

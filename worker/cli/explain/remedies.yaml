@@ -951,7 +951,11 @@
           help: >-
             The message includes the broker's response, and the broker's log has the details. Fix the cause, such as a
             limit on the number of vhosts, and run `c5c3-orders resync {order}`.
-        VhostError: *error
+        VhostError:
+          <<: *error
+          meaning: >-
+            A Kubernetes API request failed, a name is invalid, or the name of a child object is already in use. If the
+            topology operator's webhook has denied a User whose Secret it has not cached yet, the retry succeeds.
     - conditions: [DeliveryReady]
       reasons:
         Delivered: *delivered
