@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 
+import psutil
 import pytest
 
+from deploy.local import kube, processes
 from tests.support.stack.stage import condition, until
 
 pytestmark = pytest.mark.timeout(900)
@@ -53,3 +55,35 @@ async def test_access_is_revoked_while_the_backups_of_a_deleted_team_cannot_be_r
         await until(lambda: real_stack.keystone.users(name=team.name), lambda users: not users)
         await team.credential.wait_for_message("Ready", "PushSecret")
     await team.remove()
+
+
+@pytest.mark.parametrize("change", ["pause", "Retain"])
+async def test_pause_or_retain_keeps_a_project_whose_teardown_waits_for_korc(real_stack, tenants, change):
+    """K-ORC is suspended for less time than a step waits, so the same activity would go on to delete the project."""
+    project = tenants("late").project
+    await (await project.place()).is_ready()
+    await project.quiet()
+    where = (real_stack.stack, project.cluster, project.resource, project.namespace, project.name)
+    korc = psutil.Process(processes.running(real_stack.stack, "korc").pid)
+    korc.suspend()
+    try:
+        await project.delete()
+        await until(lambda: project.child("Project", "project-deleted-probe"), bool)
+        if change == "pause":
+            await kube.patch(*where, {"metadata": {"annotations": {"c5c3.io/paused": "true"}}})
+        else:
+            await project.edit(deletionPolicy="Retain")
+        await asyncio.sleep(3)
+    finally:
+        korc.resume()
+
+    if change == "pause":
+        await project.wait_for_message("Ready", "paused")
+        await project.quiet()
+        assert "deletionTimestamp" not in (await project.child("Project", "project"))["metadata"]
+        await project.edit(deletionPolicy="Retain")
+        await kube.patch(*where, {"metadata": {"annotations": {"c5c3.io/paused": None}}})
+    await project.gone()
+    assert await project.children() == {}
+    (kept,) = await real_stack.keystone.projects(name=project.name)
+    await real_stack.keystone.delete("projects", kept["id"])
