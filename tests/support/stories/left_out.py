@@ -11,6 +11,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from tests.support.fakes.keystone import SOMEBODY
+from tests.support.fakes.rules import V2_6
+
 
 @dataclass(frozen=True)
 class LeftOut:
@@ -47,6 +50,11 @@ def _successor_lacks_finalizer(story: Any) -> bool:
     )
 
 
+def _korc_would_adopt_a_user(story: Any) -> bool:
+    is_foreign = (row.kind == "User" and row.maker == SOMEBODY for row in story.keystone.rows.values())
+    return story.korc.version != V2_6 and any(is_foreign)
+
+
 DELETED_DURING_404 = LeftOut(
     "test_user_ends_although_its_child_is_deleted_by_hand_while_a_gateway_answers_404",
     event="somebody deletes the K-ORC ",
@@ -68,6 +76,11 @@ DELETED_BEFORE_FINALIZER = LeftOut(
     when=_successor_lacks_finalizer,
 )
 REMADE_BY_KORC = LeftOut("test_user_that_korc_3_has_made_again_ends_with_its_order")
+ADOPTED_BY_KORC = LeftOut(
+    "test_foreign_user_that_has_replaced_the_orders_own_is_not_adopted_by_korc_3",
+    event="somebody edits the K-ORC User",
+    when=_korc_would_adopt_a_user,
+)
 DROPPED_BY_NAME = LeftOut("test_foreign_schema_stays_although_the_database_of_its_name_is_deleted_by_hand")
 GRANTED_BY_NAME = LeftOut("test_order_does_not_open_a_schema_that_has_replaced_its_own")
 USER_OVERWRITTEN = LeftOut("test_foreign_broker_user_with_the_name_of_an_undeclared_child_stays")

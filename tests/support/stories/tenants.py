@@ -320,6 +320,9 @@ def _part(namespace: str, tenant: str, part: str) -> OrderRef:
 def _idle(child: Object) -> bool:
     conditions = (child.get("status") or {}).get("conditions") or []
     progressing = next((each for each in conditions if each["type"] == "Progressing"), {})
+    if child["spec"]["resource"].get("enabled") is False and progressing.get("reason") != "Success":
+        # An error has stopped K-ORC before it could disable the user.
+        return False
     return progressing.get("status") == "False" and progressing["observedGeneration"] == child["metadata"]["generation"]
 
 

@@ -76,6 +76,18 @@ def test_user_that_korc_3_has_made_again_ends_with_its_order() -> None:
 
 
 @pytest.mark.xfail(
+    strict=True, raises=Limit, reason="A user or service is manually replaced by one with the same name, under K-ORC 3"
+)
+def test_foreign_user_that_has_replaced_the_orders_own_is_not_adopted_by_korc_3() -> None:
+    lines = """
+        the first order has an application credential, loses its roles, and is rotated; 10 s pass
+        somebody deletes the User in Keystone and creates another one; a minute passes
+        somebody edits the K-ORC User of 'one'; 10 s pass
+        """
+    play_limit(left_out.ADOPTED_BY_KORC, Services, lines, fails_with="changes User 'imager'", korc=V3_PRE)
+
+
+@pytest.mark.xfail(
     strict=True,
     raises=Limit,
     reason="An order is recreated after its finalizer was removed, and deleted before it gets a new finalizer",
