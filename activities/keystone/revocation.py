@@ -35,7 +35,7 @@ from activities.api.kinds import (
 from activities.api.ownership import OwnershipMarks
 from activities.api.removal import SWEPT_WITH
 from activities.api.times import parse_rfc3339, rfc3339
-from activities.keystone import adoption, korc
+from activities.keystone import adoption, ids, korc
 from activities.keystone.child import switch_credentials_ref
 from activities.keystone.confirmation import ADOPTER, SUFFIXES, await_record, confirm_gone
 from activities.keystone.lookup import (
@@ -158,10 +158,14 @@ On a RoleAssignment, it overrides the project that K-ORC reports.
 OF_GROUP = "c5c3.io/revokes-of-group"
 """Annotation of that probe: the id of the group, if the role is a group's."""
 
-SUBSTITUTES = {"roleRef": (KORC_ROLE, "-role-probe"), "groupRef": (KORC_KEYSTONE_GROUP, "-group-probe")}
-"""Kind and suffix of the import that stands in for a deleted import of the order, by the field that refers to it."""
+SUBSTITUTES = {
+    "roleRef": (KORC_ROLE, "-role-probe"),
+    "groupRef": (KORC_KEYSTONE_GROUP, "-group-probe"),
+    "userRef": (KORC_USER, "-user-probe"),
+}
+"""Kind and suffix of the import that stands in for an unusable object, by the field that refers to that object."""
 PROJECT_SUBSTITUTE = "-project-probe"
-"""Suffix of the import that stands in for the object of another order's project."""
+"""Suffix of the import that stands in for the project's object."""
 NEVER_CREATED = "c5c3-never-created"
 """The `secretRef` of a credential that K-ORC may find and delete, but cannot create."""
 
@@ -396,6 +400,8 @@ def imported_id(probe: Child | None) -> str:
 # use that object, the revocation imports the project by its id. It does the same for the role or the group if the
 # order's import of it has been deleted, which K-ORC does not delay for a probe. K-ORC cannot import an LDAP group by
 # its id, so the missing import of such a group counts as the end of the access.
+#
+# The user or project is also imported if K-ORC has given up its object after a 404, which a gateway may have sent.
 
 
 def confirm_revocation(revocation: Revocation, plane: ControlPlane, observed: Observed) -> ChildState:
@@ -441,8 +447,8 @@ def _project_import(revocation: Revocation, login: Body, observed: Observed) -> 
     """Returns the import of a role's project, if the probe cannot use the project's own object. Otherwise None."""
     marks = revocation.marks
     namespace = revocation.probe.metadata.namespace
-    name = revocation.filter.get("projectRef", marks.prefix)
-    if revocation.kind != KORC_ROLE_ASSIGNMENT or name.startswith(marks.prefix):
+    name = revocation.filter.get("projectRef")
+    if revocation.kind != KORC_ROLE_ASSIGNMENT or name is None:
         return None
     body = temporary_child(KORC_PROJECT, revocation.name + PROJECT_SUBSTITUTE, namespace, marks)
     body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
@@ -451,6 +457,9 @@ def _project_import(revocation: Revocation, login: Body, observed: Observed) -> 
         # The revocation has just started, so the Project has not been read yet. The next attempt reads it.
         return None
     project = observed.get(ordered)
+    if name.startswith(marks.prefix):
+        id_ = imported_id(observed.get(body)) or _id_if_given_up(project)
+        return with_import_spec(body, login, {"id": id_}) if id_ else None
     id_ = revocation.probe.metadata.annotations.get(ON_PROJECT) or imported_id(project)
     if project is not None and not project.deleting and not _will_not_resolve(project):
         # Compare the IDs, because a recreated order with the same name may have a different Keystone project.
@@ -462,23 +471,28 @@ def _project_import(revocation: Revocation, login: Body, observed: Observed) -> 
 
 
 def substitute_imports(revocation: Revocation, login: Body, observed: Observed) -> dict[str, dict[str, Any]]:
-    """Returns an import by id for the role or the group whose own import is gone, by the field of the filter."""
+    """Returns an import by id for each role, group or user whose object is unusable, by the field of the filter."""
     meta = revocation.probe.metadata
-    ids = {"roleRef": imported_id(revocation.probe), "groupRef": meta.annotations.get(OF_GROUP, "")}
+    recorded_ids = {"roleRef": imported_id(revocation.probe), "groupRef": meta.annotations.get(OF_GROUP, "")}
     imports = {}
     for field, (kind, suffix) in SUBSTITUTES.items():
-        name = revocation.filter.get(field)
-        id_ = ids[field]
-        if name is None or id_ == korc.NO_ID or not is_importable(id_):
+        if field not in revocation.filter:
             continue
-        own = reference(kind, meta.namespace, name)
-        is_gone = observed.has_read(own) and observed.get(own) is None
+        original = reference(kind, meta.namespace, revocation.filter[field])
+        is_gone = observed.has_read(original) and observed.get(original) is None
+        id_ = recorded_ids.get(field, "") if is_gone else _id_if_given_up(observed.get(original))
         body = temporary_child(kind, revocation.name + suffix, meta.namespace, revocation.marks)
-        body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
+        body["metadata"]["annotations"] = {SWEPT_WITH: revocation.kind.kind}
         # Keep using an existing import by ID, because a recreated import by name could find a different resource.
-        if is_gone or observed.get(body) is not None:
+        id_ = imported_id(observed.get(body)) or id_
+        if id_ != korc.NO_ID and is_importable(id_):
             imports[field] = with_import_spec(body, login, {"id": id_})
     return imports
+
+
+def _id_if_given_up(child: Child | None) -> str:
+    """Returns the id of a child's resource if K-ORC will not make that child available again."""
+    return ids.known_id(child) if child is not None and _will_not_resolve(child) else ""
 
 
 def _found_nothing(probe: Child, observed: Observed, *, knows_project: bool) -> bool:

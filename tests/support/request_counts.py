@@ -17,7 +17,7 @@ class Requests(NamedTuple):
 EXPECTED = {
     "KeystoneProject": Requests(21, 6, 26),
     "KeystoneUser": Requests(36, 14, 34),
-    "KeystoneRoleAssignment": Requests(28, 13, 32),
+    "KeystoneRoleAssignment": Requests(28, 13, 33),
     "KeystoneApplicationCredential": Requests(47, 24, 50),
     "KeystoneService": Requests(76, 24, 76),
     "KeystoneCatalogEntry": Requests(46, 8, 30),
@@ -25,4 +25,4 @@ EXPECTED = {
     "RabbitMQVhost": Requests(46, 20, 44),
 }
 TEAM_UNTIL_READY = 172
-TEAM_UNTIL_DELETED = 167
+TEAM_UNTIL_DELETED = 168

@@ -26,7 +26,7 @@ from activities.api.removal import decide_removal
 from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
 from activities.keystone import adoption, findings, korc, projects, role_assignment
 from activities.keystone.child import PROBING, blocked_decision, decide_child
-from activities.keystone.declared import ASSIGNMENTS, GROUPS, PROJECTS, PROOFS
+from activities.keystone.declared import ASSIGNMENTS, GROUPS, PROJECTS, PROOFS, USERS
 from activities.keystone.ids import Grant, known_id
 from activities.keystone.lookup import PROBE
 from activities.keystone.membership import WAITING_FOR_PROJECT, WAITING_FOR_USER, GroupMembership, Membership
@@ -35,8 +35,8 @@ from activities.kinds.keystoneroleassignment import checks, claim, manifests, re
 from activities.kinds.keystoneroleassignment.checks import rejection_verdict
 from activities.kinds.keystoneroleassignment.group import decide_group, imports_other_group
 
-CHILDREN = (ASSIGNMENTS, GROUPS, PROJECTS, *PROOFS)
-"""`PROOFS` includes the kinds of the imports of the role and of a group's domain. A revocation may import a project."""
+CHILDREN = (ASSIGNMENTS, GROUPS, USERS, PROJECTS, *PROOFS)
+"""`PROOFS` covers the imports of the role and of a group's domain. A revocation may import a user or project."""
 
 _SUFFIXES = {KORC_ROLE: "role", KORC_DOMAIN: "domain", KORC_KEYSTONE_GROUP: "group", KORC_ROLE_ASSIGNMENT: "assignment"}
 

@@ -122,3 +122,36 @@ async def test_404s_that_begin_with_the_delete_request_leave_nothing(real_stack,
         assert deletions[0].path in [request.path for request in gateway.relayed if request.method == "DELETE"]
         assert [await read() for read in (service.service_rows, service.user_rows, service.project_rows)] == [[]] * 3
         await service.left_nothing()
+
+
+@pytest.mark.parametrize("collection", ["roles", "application_credentials"])
+async def test_404_for_the_user_does_not_confirm_a_revocation(real_stack, tenants, collection):
+    """K-ORC gives up the user's child during the outage, and the paused order does not repair it."""
+    tenant = tenants()
+    role = tenant.order("KeystoneRoleAssignment", f"{tenant.name}-reader", **tenant.pair, role="reader")
+    leaving, user = role if collection == "roles" else tenant.credential, tenant.user
+    deletions = []
+
+    def from_the_deletion_on(request):
+        if request.method == "DELETE" and f"/{collection}/" in request.path:
+            deletions.append(request)
+        return bool(deletions)
+
+    async def set_pause(value):
+        where = ("management", user.resource, user.namespace, user.name)
+        await kube.patch(real_stack.stack, *where, {"metadata": {"annotations": {"c5c3.io/paused": value}}})
+
+    async with gateway_before_keystone(real_stack) as gateway:
+        await tenant.ready(tenant.user, tenant.project, tenant.role, leaving)
+        await set_pause("true")
+        try:
+            with gateway.answering(404, to=from_the_deletion_on) as fault:
+                await leaving.delete()
+                await fault.answered(count=3)
+                await user.patch_child("User", "user", {"status": {"conditions": None}}, "status")  # wakes K-ORC
+                await until(lambda: user.child("User", "user"), lambda child: "has been deleted" in str(child))
+            await leaving.gone(120)
+            assert (await tenant.roles(), await tenant.credentials()) == ({"member"}, [])
+            assert await leaving.children() == {}
+        finally:
+            await set_pause(None)

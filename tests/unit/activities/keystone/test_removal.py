@@ -233,6 +233,16 @@ def test_revocation_imports_the_project_by_id_unless_its_object_is_usable() -> N
     assert search.spec["import"]["filter"]["projectRef"] == substitute.metadata.name
 
 
+@pytest.mark.parametrize("field", ["userRef", "projectRef"])
+def test_revocation_imports_the_orders_own_user_or_project_that_korc_has_given_up(field: str) -> None:
+    own = USER if field == "userRef" else managed(KORC_PROJECT, "project")
+    assignment = declaring(ASSIGNMENT, **{field: own.metadata.name})
+    assert len(created(confirm(assignment, own))) == 1
+    substitute, search = created(confirm(assignment, reporting(own, stopped(korc.VANISHED))))
+    assert (substitute.kind, substitute.spec["import"]) == (own.kind, {"id": own.status.id})
+    assert search.spec["import"]["filter"][field] == substitute.metadata.name
+
+
 def test_revocation_imports_the_role_by_id_once_its_own_import_is_gone() -> None:
     def substitutes(state: Observed, of: Child = ASSIGNMENT) -> Body:
         return revocation.substitute_imports(

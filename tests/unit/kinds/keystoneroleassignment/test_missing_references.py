@@ -3,7 +3,14 @@
 import pytest
 
 from activities.api.controlplane import PAUSED
-from activities.api.kinds import KORC_KEYSTONE_GROUP, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER
+from activities.api.kinds import (
+    KORC_APPLICATION_CREDENTIAL,
+    KORC_KEYSTONE_GROUP,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_ROLE_ASSIGNMENT,
+    KORC_USER,
+)
 from tests.support.registry import REGISTRY
 from tests.support.stories.groups import Groups
 from tests.support.stories.known import in_memory
@@ -149,3 +156,42 @@ async def test_role_ends_although_an_import_was_deleted_before_an_outage_and_a_r
     await story.delete("one")
     await story.rests()
     assert (await story.find("one"), story.granted(), children(story, ref)) == (None, [], [])
+
+
+async def stop_on_404(story, name, kind):
+    """K-ORC reconciles the order's child while a gateway returns 404, and gives it up."""
+    story.changed, story.keystone.up, story.keystone.gateway = True, False, 404
+    await story.admin.patch(kind, story.plane, name, {"spec": {"resource": {"description": "edited"}}})
+    for _ in range(3):
+        await story.korc.turn()
+    story.keystone.up, story.keystone.gateway = True, None
+
+
+@pytest.mark.parametrize("user_exists", [True, False])
+@pytest.mark.parametrize(
+    ("part", "kind"), [("role", KORC_ROLE_ASSIGNMENT), ("credential", KORC_APPLICATION_CREDENTIAL)]
+)
+@in_memory(Tenants)
+async def test_404_on_the_users_child_does_not_confirm_a_revocation(story, part, kind, user_exists):
+    ref, user = story.part("one", part), story.part("one", "user")
+    granted = {"userID": story.keystone.id_of("User", "one-user")}
+    if part == "role":
+        await story.part_is_deleted("credential")
+        await story.turns(12)
+    await story.part_is_deleted(part)
+    story.korc.stalled.add(kind.kind)
+    await story.turns(10, 1)
+    for live in (await story.admin.list(kind, story.plane))["items"]:
+        assert "deletionTimestamp" in live["metadata"]
+        await story.admin.patch(kind, story.plane, live["metadata"]["name"], {"metadata": {"finalizers": None}})
+    paused = {"metadata": {"annotations": {PAUSED: "true"}}}
+    await story.admin.patch(REGISTRY[user.kind].resource, user.namespace, user.name, paused)
+    await stop_on_404(story, prefix(user) + "user", KORC_USER)
+    assert story.keystone.list(kind.kind, granted)
+    if not user_exists:
+        story.keystone.remove(granted["userID"])
+    story.korc.stalled.clear()
+
+    await story.turns(30)
+    assert not story.keystone.list(kind.kind, granted)
+    assert (await story.world.find(ref), children(story, ref)) == (None, [])
