@@ -39,6 +39,8 @@ def test_children_that_are_restored_without_their_order_are_removed() -> None:
         the order 'one' is placed; a minute passes
         the order 'one' is deleted
         a backup is made; a minute passes
+        nothing happens; a minute passes
+        nothing happens; a minute passes
         what is missing is restored from the backup
         """
     play_limit(left_out.RESTORED_WITHOUT_ORDER, Services, lines, fails_with="is left: .*users one-")
