@@ -1,7 +1,5 @@
 """Go: found on the machine or installed into the home, and run with progress reports."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json
@@ -19,7 +17,7 @@ from deploy.local.files import alone
 from deploy.local.part import PartError, say
 from deploy.local.provide import published
 
-WANTED = (1, 26, 5)
+WANTED = (1, 27, 0)
 FETCH_SECONDS = 180
 PINNED = Path(__file__).parents[1] / "programs" / "go.txt"
 # Each of these is part of Go's own cache key: one setting everywhere, or everything is compiled again.

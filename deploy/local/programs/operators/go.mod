@@ -1,6 +1,6 @@
 module github.com/k-orc/openstack-resource-controller/v2/stack
 
-go 1.26.5
+go 1.27.0
 
 require (
 	github.com/cert-manager/cert-manager v1.21.2

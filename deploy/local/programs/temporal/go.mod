@@ -1,6 +1,6 @@
 module programs/temporal
 
-go 1.26.8
+go 1.27.0
 
 tool (
 	github.com/temporalio/ui-server/v2/cmd/server
