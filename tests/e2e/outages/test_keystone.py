@@ -1,7 +1,5 @@
 """Orders of every Keystone kind during one outage, which five scenarios share."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl
@@ -180,7 +178,9 @@ async def a_tenant_recovers_from_an_outage_and_keeps_no_revoked_access(tenants: 
     await asyncio.gather(heals.is_ready(120), reader.is_ready(120), loses.gone(120), leaving.gone(120))
     # If the role is granted only after generation 2 was made, it causes a third.
     await until(tenant.credential.token_roles, lambda roles: roles == {"member", "reader"}, 120)
-    assert (await tenant.credential.ready_with(120))["credentialGeneration"] in (2, 3)
+    # The status is written after the Secret.
+    await until(tenant.credential.status, lambda status: status["credentialGeneration"] in (2, 3), 120)
+    await tenant.credential.is_ready(120)
     assert await heals.logs_in()
     assert await leaving.logs_in(revoked) is None
     assert await tenant.roles() == {"member", "reader"}
