@@ -14,8 +14,8 @@ KEEP_GOING = 0
 AGAIN = 0
 SELECTION = $(PHASES) $(if $(KIND),--kind $(KIND)) $(if $(filter-out 0 no false,$(KEEP_GOING)),--keep-going) $(if $(filter-out 0 no false,$(AGAIN)),--again)
 $(if $(and $(PHASES)$(KIND),$(ARGS)),$(error give only one of PHASES, KIND and ARGS))
-COMPILE = uv pip compile --quiet --generate-hashes --no-emit-index-url --no-header --python-version 3.11 --no-emit-package c5c3-orders --no-emit-package certifi
-NEW_VENV = $(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "Python 3.11 or newer is needed: set PYTHON=python3.11")' && $(PYTHON) -m deploy.local.bootstrap
+COMPILE = uv pip compile --quiet --generate-hashes --no-emit-index-url --no-header --python-version $(file < .python-version) --no-emit-package c5c3-orders --no-emit-package certifi
+NEW_VENV = $(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 14) else "Python 3.14 or newer is needed: set PYTHON=python3.14")' && $(PYTHON) -m deploy.local.bootstrap
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -99,7 +99,7 @@ clean:                            ## forgets the instance and the virtual enviro
 # The interpreter is a link. If an update has removed its target, the environment is made again.
 $(RUN):
 
-.venv/ready: requirements.lock deploy/image/unlocked.txt $(RUN)
+.venv/ready: .python-version requirements.lock deploy/image/unlocked.txt $(RUN)
 	@$(NEW_VENV) .venv
 	@$(RUN) -m deploy.local.environment requirements.lock
 	@touch $@

@@ -3,8 +3,6 @@
 Packaging replaces the charts' symbolic links with their targets. It uses the same Helm binary as the local stack.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

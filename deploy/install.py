@@ -1,7 +1,5 @@
 """`make install`: installs this checkout into the running virtual environment, and links its commands into a folder."""
 
-from __future__ import annotations
-
 import compileall
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Reads the values of a Helm chart, with the comments that describe them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import NamedTuple

@@ -7,8 +7,6 @@ The fields and rules that the kinds share are on the page kinds/common.md. A kin
 of the rows that read the same there. A row that differs stays in the kind's table.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache

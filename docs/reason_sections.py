@@ -1,7 +1,5 @@
 """The sections of reasons.md, from the remedies that `c5c3-orders explain` prints."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from worker.cli.explain.remedies import PLACEHOLDERS, Remedy, chapters

@@ -3,8 +3,6 @@
 This is a search and no gate. Fix each finding and add its story to `KNOWN`, or list it as a limit.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import secrets

@@ -1,11 +1,9 @@
 """`make test-fresh`: runs the README's commands as a new user of a minimal Debian 13, and measures them.
 
-The system has only python3, make, git and CA certificates. The user has no root and an empty home folder, and clones
+The system has only Python, make, git and CA certificates. The user has no root and an empty home folder, and clones
 this checkout's last commit. Only the way to the package indexes is lent: name servers, local CAs and proxy settings.
 Each command has namespaces of its own for mounts and processes, so neither outlives it.
 """
-
-from __future__ import annotations
 
 import argparse
 import os
@@ -24,6 +22,7 @@ import psutil
 from deploy.local.part import home
 from tests import ROOT
 from tests.run import duration
+from tests.support import python
 from tests.support.pages import blocks
 
 (INSTALL,) = [block.text for block in blocks(ROOT / "README.md", "sh") if block.text.startswith("make install")]
@@ -53,8 +52,12 @@ class Usage:
 
 
 def make_system(root: Path) -> None:
-    packages = "--include=python3,make,git,ca-certificates"
+    packages = "--include=make,git,ca-certificates"
     subprocess.run([*UNSHARE, "mmdebstrap", "--variant=minbase", packages, "trixie", root], check=True)
+    prefix = root / python.PREFIX.relative_to("/")
+    python.install(prefix)
+    for program in prefix.glob("bin/python3*"):
+        (root / "usr/local/bin" / program.name).symlink_to(python.PREFIX / "bin" / program.name)
     with suppress(FileNotFoundError):
         shutil.copytree(Path("/", LOCAL_CAS), root / LOCAL_CAS, dirs_exist_ok=True)
     subprocess.run(["chroot", root, "sh", "-ec", "update-ca-certificates; useradd --create-home newcomer"], check=True)
@@ -110,8 +113,8 @@ def main() -> int:
     names = parser.parse_args().commands or list(COMMANDS)
     if not set(names) <= COMMANDS.keys():
         parser.error(f"choose from {', '.join(COMMANDS)}")
-    if os.geteuid() != 0 or not shutil.which("mmdebstrap"):
-        parser.error("making the system needs root, and Debian's package mmdebstrap")
+    if os.geteuid() != 0 or not shutil.which("mmdebstrap") or not shutil.which("micromamba"):
+        parser.error("making the system needs root, micromamba, and Debian's package mmdebstrap")
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     os.umask(0o022)

@@ -5,8 +5,6 @@ among equal paths to the first phase. `make prove` names every top folder except
 A phase runs its paths in the given order. Long files come first, so that no process ends up working alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path

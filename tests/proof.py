@@ -6,8 +6,6 @@ stack that it ran on. The hash of a pending pass also covers the files' modifica
 during an edit that was undone later.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """The results of a run of `tests/run.py`, read from pytest's reports."""
 
-from __future__ import annotations
-
 import xml.etree.ElementTree as ElementTree
 from dataclasses import dataclass, field
 from pathlib import Path

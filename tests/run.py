@@ -3,8 +3,6 @@
 `make prove` skips the tests that have already passed on the same code. Every other command runs all of its tests.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

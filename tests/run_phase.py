@@ -4,8 +4,6 @@ A failed wait takes minutes, so a phase on clusters stops at its second failure.
 phase's single failure, once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import json

@@ -1,7 +1,5 @@
 """`python -m watcher`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NoReturn
 

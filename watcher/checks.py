@@ -4,8 +4,6 @@ An unreachable API server is retried. A missing permission or CRD stops the watc
 fix. Any other failure of a single kind is only logged.
 """
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 

@@ -4,8 +4,6 @@ The active replica is ready if its streams on the management cluster are fresh a
 ready if it can read the Lease. The response lists each failed check.
 """
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 

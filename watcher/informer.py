@@ -1,7 +1,5 @@
 """Lists and watches the objects of each cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

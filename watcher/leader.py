@@ -4,8 +4,6 @@ A Lease expires when this replica has seen it unchanged for the duration that it
 local monotonic clock, so clock skew has no effect. A brief overlap of two active replicas is harmless.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

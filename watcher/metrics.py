@@ -3,8 +3,6 @@
 No label names an order, so cardinality is bounded by the numbers of clusters, kinds and reasons.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field

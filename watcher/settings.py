@@ -1,7 +1,5 @@
 """The watcher's settings, in addition to those that it shares with the worker."""
 
-from __future__ import annotations
-
 from pydantic import Field
 
 from worker.settings import ConnectionSettings

@@ -4,8 +4,6 @@ Without the operator, an order would keep its finalizer and its children for eve
 counts as having orders.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Sequence

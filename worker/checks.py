@@ -4,8 +4,6 @@ A Lease counts as live if it changes while it is polled. Its timestamps are not 
 the holder's clock may be wrong.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging

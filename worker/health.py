@@ -4,8 +4,6 @@ The worker is ready only if Temporal lists it as a recent poller of both workflo
 an open connection is not enough.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable

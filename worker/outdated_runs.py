@@ -5,8 +5,6 @@ but a timer or a finished activity can bring an old run to a new worker first. A
 or fail and raise an alert. The watcher restarts a terminated run within seconds, and all state is in the cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 /healthz responds from the start, and the most basic problem is reported first. SIGTERM lets running steps finish.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import logging

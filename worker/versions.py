@@ -4,8 +4,6 @@ A versioned worker becomes ready before it receives orders, because a rollout wa
 version current.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

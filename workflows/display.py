@@ -1,7 +1,5 @@
 """What a run shows in the Temporal UI: search attributes, current details, and the summaries of its activities."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import datetime

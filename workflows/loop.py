@@ -1,11 +1,9 @@
 """The loop of every order's workflow: receive signals, reconcile, report, wait, continue as new."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
-from typing import Any, ClassVar, NoReturn, TypeVar
+from typing import Any, ClassVar, NoReturn
 
 from temporalio import workflow
 from temporalio.common import RetryPolicy
@@ -71,8 +69,6 @@ def failure_of(error: ActivityError, summary: str) -> StepFailed | OrderChanged:
 # A workflow continues as new when its history exceeds this many events or signals.
 LONG_HISTORY = 500
 MANY_SIGNALS = 200
-
-Answer = TypeVar("Answer")
 
 
 class OrderWorkflow:
@@ -279,7 +275,7 @@ class OrderWorkflow:
 
     # -- methods for subclasses ---------------------------------------------------------------------------------
 
-    async def step(
+    async def step[Answer](
         self, activity: payloads.Activity[Answer], argument: object, summary: str, retry: RetryPolicy | None = None
     ) -> Answer:
         """Runs one activity. Raises `OrderChanged`, or `StepFailed` with the summary in its text."""

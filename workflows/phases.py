@@ -1,7 +1,5 @@
 """The base classes of every kind's workflows."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from temporalio import workflow

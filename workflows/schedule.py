@@ -1,7 +1,5 @@
 """When an order is reconciled next, and the state that a run passes to the next run."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """What a run waits for, and how."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from dataclasses import dataclass, field

@@ -16,18 +16,12 @@ concurrency:
 
 jobs:
   readme:
-    name: The README's commands on Python ${{ matrix.python }}
+    name: The README's commands
     runs-on: ubuntu-24.04
     timeout-minutes: 45
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ["3.11", "3.12", "3.13"]
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - uses: ./.github/actions/prepare
-        with:
-          python: ${{ matrix.python }}
       - run: make demo ARGS=--once
       - run: make down
       - run: make test

@@ -1,7 +1,5 @@
 """The address of a server, as a delivered Secret names it."""
 
-from __future__ import annotations
-
 from activities.api.meta import Model
 
 

@@ -1,7 +1,5 @@
 """The fields of a child that decisions read. One model serves all kinds of children."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pydantic import Field, model_validator

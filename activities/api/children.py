@@ -1,7 +1,5 @@
 """Builds an order's children, and decides what state they are in."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@
 `activities`. So this module, and every module that it imports, must use relative imports.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from temporalio import workflow

@@ -1,15 +1,10 @@
 """Concurrent execution for workflows and steps."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable
-from typing import TypeVar
-
-Answer = TypeVar("Answer")
 
 
-async def run_concurrently(*blocks: Awaitable[Answer]) -> list[Answer]:
+async def run_concurrently[Answer](*blocks: Awaitable[Answer]) -> list[Answer]:
     """Runs the coroutines concurrently and returns their results. If any fails, raises its error after all end."""
     answers = await asyncio.gather(*blocks, return_exceptions=True)
     for answer in answers:

@@ -3,8 +3,6 @@
 An unchanged status is not written, because that would wake every watch on the order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """The subset of a ControlPlane that orders read. A full upstream object parses too."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from datetime import datetime

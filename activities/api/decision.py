@@ -1,7 +1,5 @@
 """What a decision receives, and what it returns. Decisions do no I/O."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ A declaration is data, and imports no client. From it, the watcher derives its e
 kinds. `activities.engine.steps` declares the functions that do the work. docs/adding-a-kind.md has an example.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from types import ModuleType

@@ -3,8 +3,6 @@
 Without the limits, a few hundred bytes can keep a parser, or the code that walks its result, busy for hours.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any
@@ -57,7 +55,7 @@ class LimitedComposer(yaml.composer.Composer):
         self._aliased = 0
         return super().compose_document()
 
-    def compose_node(self: Any, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
+    def compose_node(self: Any, parent: yaml.Node | None, index: Any) -> yaml.Node:
         if self._depth >= MAX_DEPTH:
             raise TooComplex(TOO_DEEP)
         is_alias = self.check_event(yaml.AliasEvent)

@@ -1,7 +1,5 @@
 """The gates that an order passes before its steps run, and what a kind needs of its ControlPlane."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

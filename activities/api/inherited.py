@@ -6,8 +6,6 @@ manifests and prune it. Keys that control Kubernetes, External Secrets or this p
 Keys in `spec.secret` are *explicit*. They override inherited keys, and can be in any domain but the operator's own.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The Kubernetes kinds that c5c3-orders reads and writes. The table is static, so no client needs discovery."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

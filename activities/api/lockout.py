@@ -12,13 +12,11 @@ The command writes the request, and the worker writes the report, each into an a
 request that it answers, so the report on an earlier request never counts.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from pydantic import AwareDatetime, Field, ValidationError
 
@@ -45,8 +43,6 @@ _LISTED = 200
 _LISTED_BYTES = 96 * 1024
 """The report shares the 256 KiB that an object's annotations may have with the worker's other records."""
 _LONGEST_MESSAGE = 500
-
-_Item = TypeVar("_Item")
 
 
 class AccessEntry(Model):
@@ -299,7 +295,7 @@ def project_entry(access: AccessEntry) -> str:
     return f"{access.order.replace(' ', '/')}/{access.project_id}"
 
 
-def take_within(limit: int, items: Iterable[_Item], text_of: Callable[[_Item], str]) -> list[_Item]:
+def take_within[Item](limit: int, items: Iterable[Item], text_of: Callable[[Item], str]) -> list[Item]:
     """Returns the first items whose texts, each with a separator, have at most `limit` bytes in total."""
     taken = []
     for item in items:

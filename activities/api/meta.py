@@ -1,7 +1,5 @@
 """The parts that all Kubernetes objects share. Unknown fields are dropped."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime

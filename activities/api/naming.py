@@ -1,7 +1,5 @@
 """Names: child prefixes, ownership labels, and names as Keystone compares them. Pure text, no I/O."""
 
-from __future__ import annotations
-
 import hashlib
 import unicodedata
 from collections.abc import Mapping

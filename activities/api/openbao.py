@@ -1,7 +1,5 @@
 """How a namespace and the operator reach OpenBao."""
 
-from __future__ import annotations
-
 from typing import Any, NewType
 
 from activities.api.meta import Model

@@ -3,8 +3,6 @@
 It has no uid, so a recreated order continues under the same workflow id.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

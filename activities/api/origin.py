@@ -14,8 +14,6 @@ A target cluster's administrator can forge a UID. It is therefore only compared 
 namespace name and order name, and is never part of a name or a selector.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import NamedTuple, Self

@@ -1,7 +1,5 @@
 """Finds the orders of a namespace by their children and claims, because an order may be gone or out of reach."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from activities.api.decision import Body

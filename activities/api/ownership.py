@@ -1,7 +1,5 @@
 """Decides whether an object is an order's child."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -1,12 +1,10 @@
 """The inputs and results of activities, and their time limits. None of them carries a secret."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 from pydantic import Field
 
@@ -260,11 +258,8 @@ def has_openbao_error(verdicts: tuple[Verdict, ...]) -> bool:
     return any(verdict.reason == OPENBAO for verdict in verdicts)
 
 
-Answer = TypeVar("Answer")
-
-
 @dataclass(frozen=True)
-class Activity(Generic[Answer]):
+class Activity[Answer]:
     """An activity type and the type of its result."""
 
     name: str

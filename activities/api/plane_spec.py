@@ -1,10 +1,8 @@
 """The subset of a ControlPlane's spec that orders read, and its parser."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from pydantic import ConfigDict, Field, ValidationError, model_validator
 from pydantic_core import ErrorDetails
@@ -332,13 +330,12 @@ class ControlPlaneSpec(Model):
 #
 # `activities.api.gates` turns the recorded mistakes into the orders' conditions.
 
-_Parsed = TypeVar("_Parsed", bound=Model)
 _LONGEST_PATH = 120
 _UNKNOWN_KEY = "extra_forbidden"
 _KEYS_WITHOUT_CLUSTER = {field.alias for field in AssignmentFields.model_fields.values()} - {"targetClusterRef"}
 
 
-def parse_valid_values(model: type[_Parsed], raw: Mapping[str, Any]) -> tuple[_Parsed, str]:
+def parse_valid_values[Parsed: Model](model: type[Parsed], raw: Mapping[str, Any]) -> tuple[Parsed, str]:
     """Parses `raw` without its invalid values. Also returns a description of the first of them, or ""."""
     problem = ""
     while True:
@@ -430,7 +427,7 @@ def _remove(container: Any, location: tuple[int | str, ...]) -> bool:
     step = location[0]
     try:
         value = container[step]
-    except (KeyError, IndexError, TypeError):
+    except KeyError, IndexError, TypeError:
         return False
     if not (isinstance(value, dict | list) and _remove(value, location[1:])):
         del container[step]

@@ -11,8 +11,6 @@ that is taken. Their backoff grows with the age of the problem, so that a forgot
 a day. It does not grow while the order wakes a failing controller (`activities.api.children`).
 """
 
-from __future__ import annotations
-
 from activities.api.times import exponential_backoff
 from activities.api.verdict import FROZEN_SECONDS
 

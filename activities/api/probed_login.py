@@ -1,7 +1,5 @@
 """The admin credential of a served ControlPlane that was probed last."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """References between orders. Holds on deletion, events and reads follow from them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

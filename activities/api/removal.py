@@ -1,7 +1,5 @@
 """Decides on the removal of an order's children, for a teardown, an edit or a lockout."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from datetime import datetime

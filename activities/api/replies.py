@@ -3,8 +3,6 @@
 `client` imports this module, so it must use relative imports.
 """
 
-from __future__ import annotations
-
 from .meta import Model
 from .verdict import Verdict
 

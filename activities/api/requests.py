@@ -1,7 +1,5 @@
 """The annotations by which an order's author requests a reconciliation, a new credential or protection."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The `rotation` block of a spec, the status fields of an application credential, and a credential's lifetime."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

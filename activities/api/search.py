@@ -3,8 +3,6 @@
 They must be registered before the first start. Worker and watcher check that and print the command.
 """
 
-from __future__ import annotations
-
 import json
 
 from temporalio.common import SearchAttributeKey

@@ -1,7 +1,5 @@
 """Decodes Secrets, and models `spec.secret`, the metadata and keys that an order adds. CobaltCore lacks that field."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Mapping
 from typing import Any

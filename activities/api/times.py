@@ -1,7 +1,5 @@
 """Parses and formats times and durations, and computes back-offs."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Mapping

@@ -11,8 +11,6 @@ RemovalOutcome   a compensation's activity   what is left, for the workflow. It 
 ReconcileResult  the workflow                a whole reconciliation, from which the next wait is planned
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 from typing import Any

@@ -3,8 +3,6 @@
 No error carries a request body, a header or a token, because its text may reach a history, a log or a condition.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

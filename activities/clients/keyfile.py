@@ -3,8 +3,6 @@
 The file is anonymous and in memory, so even a killed process leaves nothing behind.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import sys

@@ -5,8 +5,6 @@ NO_PROXY is `*`, a range, an address, a domain with its subdomains, or only the 
 and domains may have a port.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress

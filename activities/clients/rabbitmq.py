@@ -3,8 +3,6 @@
 No error of this module contains a password.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from base64 import b64encode
@@ -229,7 +227,7 @@ async def management(url: str, user: str, password: str, trust: TlsVerification)
         server_name = trust.server_name or None
         try:
             tls = await asyncio.to_thread(_build_tls_context, trust.ascii)
-        except (ssl.SSLError, ValueError):
+        except ssl.SSLError, ValueError:
             raise CertificateNotVerified("its CA certificate is not in PEM format") from None
     headers = {"Authorization": "Basic " + b64encode(f"{user}:{password}".encode()).decode()}
     async with aiohttp.ClientSession(headers=headers, timeout=aiohttp.ClientTimeout(total=SECONDS)) as session:

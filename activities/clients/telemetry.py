@@ -1,7 +1,5 @@
 """The metrics and spans of the clients' requests."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

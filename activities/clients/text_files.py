@@ -4,8 +4,6 @@ A byte order mark, UTF-16 (the output of Windows PowerShell), the kind of line e
 difference. Errors never quote the content, because it may be secret.
 """
 
-from __future__ import annotations
-
 import base64
 import codecs
 import errno

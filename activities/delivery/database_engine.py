@@ -1,7 +1,5 @@
 """OpenBao's database engine, and its connections to the MariaDB of a ControlPlane."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -296,4 +294,4 @@ def _server_addresses(
             f"MariaDB {namespace}/{name} has {len(hosts)} servers: specify --server-address {len(hosts)} times, with"
             " different addresses, in the order of the pods"
         )
-    return tuple(map(ServerAddress, addresses, hosts))
+    return tuple(map(ServerAddress, addresses, hosts, strict=True))

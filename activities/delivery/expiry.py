@@ -10,8 +10,6 @@ replacement is due, such as a frozen one, is also reported in its credential's l
 The rule reads only spec and status, because a frozen order runs no step that could report the expiry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """The names and addresses that mariadb-operator gives to the pods and Services of a MariaDB."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

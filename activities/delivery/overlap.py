@@ -10,8 +10,6 @@ After a leak, the generations up to `revoked` get no grace period. The status ha
 A kind subclasses `OverlappingRotation` with the kind of its children, and overrides what their controller can report.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Decides on the deletion of the objects that External Secrets reconciles."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Builds the Secret `<name>-credentials` beside an order, and decides whether it may and must be written."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -3,8 +3,6 @@
 They write orders, which `admission` reads. `activities.api.gates` and the kinds make the decisions.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Sequence
@@ -459,7 +457,7 @@ class OrderActivities:
         started_at = time.perf_counter()
         try:
             result = await self._runner.check(StepInput(ref=ref, order=admission.order, plane=admission.plane))
-        except (ClusterError, OpenBaoError):
+        except ClusterError, OpenBaoError:
             # Ignore the error here. The steps will run into it too, and report it on their own conditions.
             return admission
         if result.due or not all(verdict.status for verdict in result.outcome.verdicts):

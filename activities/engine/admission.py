@@ -1,7 +1,5 @@
 """Reads an order with its ControlPlane and lockouts, and runs the gates that decide whether its steps may start."""
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Claims: one Lease for each name, so that two orders never use the same one."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Finds an order's children on a target cluster that was renamed, or is registered twice."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

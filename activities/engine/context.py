@@ -1,7 +1,5 @@
 """The context of one step: its input, clients that can only read, and the writer."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, fields

@@ -1,7 +1,5 @@
 """The errors that end a step, and how Temporal treats them."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

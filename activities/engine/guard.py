@@ -7,8 +7,6 @@ A slow step can extend its deadline. Temporal first has to confirm that no other
 order is read again. So at any time, a step's writes end within `START_TO_CLOSE` of its attempt's last sign of life.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable
@@ -152,7 +150,7 @@ class WriteGuard:
         attempt = activity.client().get_async_activity_handle(task_token=activity.info().task_token)
         try:
             await attempt.heartbeat(rpc_timeout=_HEARTBEAT_TIMEOUT)
-        except (RPCError, AsyncActivityCancelledError):
+        except RPCError, AsyncActivityCancelledError:
             return False
         return True
 

@@ -5,8 +5,6 @@ that finds children, or was provisioned by an earlier release, is recorded here.
 each worker checks it only once. The steps of a RabbitMQVhost check a retained vhost, because that needs the broker.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from dataclasses import replace

@@ -1,14 +1,12 @@
 """The loop of a step: decide on the order's children, write, and decide again."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from itertools import groupby
-from typing import Protocol, Self, TypeVar
+from typing import Protocol, Self
 
 from temporalio.exceptions import ApplicationError
 
@@ -301,9 +299,6 @@ class DecisionWithWrites(Protocol):
     def linger(self) -> bool: ...
 
 
-D = TypeVar("D", bound=DecisionWithWrites)
-
-
 class Projection:
     """Caches an order's children for one step, and writes them. Leaving the `async with` block closes its watches.
 
@@ -442,7 +437,7 @@ class Projection:
                 return True
         return False
 
-    async def drive(self, decide: Callable[[Observed], D]) -> D:
+    async def drive[D: DecisionWithWrites](self, decide: Callable[[Observed], D]) -> D:
         """Decides and writes until no write is due, waiting briefly for the effect of each round."""
         if self._guard is None:
             return await self._preview(decide)
@@ -453,7 +448,9 @@ class Projection:
             return await self._write_until_settled(decide, self._guard)
         return decision
 
-    async def _write_until_settled(self, decide: Callable[[Observed], D], guard: WriteGuard) -> D:
+    async def _write_until_settled[D: DecisionWithWrites](
+        self, decide: Callable[[Observed], D], guard: WriteGuard
+    ) -> D:
         guarded = Writer(self._reader.management, guard.check)
         writer = DecisionWriter(self._reader, self._ref, self._marks, guarded, self._fill)
         rounds: list[tuple[Write, ...]] = []
@@ -492,7 +489,7 @@ class Projection:
         wake_ups = self._waker.examine(observed)
         return wake_ups if guard.seconds_left > _LAST_WAKE_UP_SECONDS else ()
 
-    async def _preview(self, decide: Callable[[Observed], D]) -> D:
+    async def _preview[D: DecisionWithWrites](self, decide: Callable[[Observed], D]) -> D:
         """Decides without writing. Claims are read instead of taken, so that a collision is still reported."""
         if self._waker.examine(self.observed):
             self._waker.retries.due = True

@@ -1,7 +1,5 @@
 """Reads the objects that a step decides on, and keeps them current while it waits."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

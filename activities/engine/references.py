@@ -1,7 +1,5 @@
 """Reads the orders that an order refers to, and finds those that block its deletion."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Runs steps, inspections, compensations and rotations as activities."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager

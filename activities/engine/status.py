@@ -4,8 +4,6 @@ A workflow receives only the conditions of the order's kind. One placeholder sta
 workflow keeps it like any other condition, and `report` replaces it with the stored ones.
 """
 
-from __future__ import annotations
-
 import json
 
 from activities.api.conditions import READY, WORKLOADS_CURRENT

@@ -7,8 +7,6 @@ A workflow calls `await steps.run(provision_project)`. The function's name is th
 `activities.engine.runner` registers it with Temporal.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress

@@ -15,8 +15,6 @@ treated like one that has lost its prefix, unless it has children or a claim: on
 An order in a later namespace of the same name removes nothing (`activities.engine.origins`).
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 from dataclasses import replace

@@ -15,8 +15,6 @@ is free, Temporal hands them to the worker with the response to its workflow tas
 database write and a poll.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -4,8 +4,6 @@ A step receives its clients as types that can only read, such as `ClusterReader`
 checks the write guard before every write. A read-only context has no `Writer`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, cast

@@ -16,8 +16,6 @@ cluster only stops such an order, and proves nothing (`trusted_ids`). An order w
 name, so its children are named from the start. `activities.keystone.legacy` handles the children that declare no name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Decides on a service in Keystone's catalog and its endpoints, for the kinds that register one."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from shlex import quote

@@ -1,7 +1,5 @@
 """Builds one K-ORC child, and decides on its state and its next writes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime

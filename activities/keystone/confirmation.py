@@ -11,8 +11,6 @@ A `Deletion` finds a user, project, service or endpoint by its ID. K-ORC cannot 
 application credentials, so `revocation` builds their record, lookup and adopter.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, replace
 from typing import Any

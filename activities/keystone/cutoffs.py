@@ -1,7 +1,5 @@
 """Decides on an order's Keystone resources during a lockout."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

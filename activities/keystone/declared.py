@@ -1,7 +1,5 @@
 """The declarations that the Keystone kinds share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from activities.api import kinds

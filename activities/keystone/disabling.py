@@ -9,8 +9,6 @@ changed back, because the access has to be revoked. A user keeps its description
 write to them follows an import, and carries these as imported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import StrEnum
 from typing import Any

@@ -1,7 +1,5 @@
 """Findings: the manual changes in Keystone that a resync detects, records and describes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from shlex import quote

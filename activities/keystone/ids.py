@@ -4,8 +4,6 @@
 not wake K-ORC.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import NamedTuple

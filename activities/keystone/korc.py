@@ -1,7 +1,5 @@
 """Interprets the status that K-ORC writes on its objects."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from datetime import datetime, timedelta

@@ -6,8 +6,6 @@
 - **Folded claims.** The claim on a service's name covered all its spellings, although Keystone distinguishes them.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

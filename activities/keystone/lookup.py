@@ -14,8 +14,6 @@ failed proof, `look_up` does too.
 The probe before a creation (`provision.probing`) needs no proof, because the child cannot adopt a foreign resource.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

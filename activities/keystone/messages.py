@@ -1,7 +1,5 @@
 """The advice and causes that the messages of several Keystone kinds share."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Mapping
 from copy import deepcopy

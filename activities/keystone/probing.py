@@ -4,8 +4,6 @@ K-ORC does not read an import again once it has resolved. To ask again, the orde
 again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta

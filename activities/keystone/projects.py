@@ -1,7 +1,5 @@
 """Answers questions about a project's child and its namespace assignment."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from shlex import join, quote
 

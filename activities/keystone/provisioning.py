@@ -1,7 +1,5 @@
 """Decides on a managed child for which K-ORC could adopt an existing resource: probe, claim, then create."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from activities.api.child import Child

@@ -1,7 +1,5 @@
 """Checks an order's Keystone resources for drift."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Chooses the credential that deletes a child, and builds the confirmation of a revoked role or credential."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, replace
 from datetime import datetime

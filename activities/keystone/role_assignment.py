@@ -1,7 +1,5 @@
 """Decides on one role of a user or group on a project: the import of the role, and the RoleAssignment."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from activities.api.child import Child

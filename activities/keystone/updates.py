@@ -1,7 +1,5 @@
 """Decides whether a managed child whose resource exists may be written."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

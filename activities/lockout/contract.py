@@ -1,7 +1,5 @@
 """The names and payloads that the watcher, the lockout's workflow and its activity share."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from temporalio.common import Priority

@@ -10,8 +10,6 @@ GivingBack last until a pass finds nothing to do after all orders have reported 
 reconciled again, and replace their revoked credentials as they would replace lost ones.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ The watcher requests such a lockout when an order's children have had no order f
 answered. From then on the Lease stops any order of that name, until its admission undoes the lockout.
 """
 
-from __future__ import annotations
-
 import logging
 
 from activities.api.controlplane import is_paused

@@ -1,7 +1,5 @@
 """Finds the orders that a lockout acts on. The command line uses this too, so it needs only a cluster's client."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import chain
 from typing import NamedTuple

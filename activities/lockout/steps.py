@@ -1,7 +1,5 @@
 """Carries out a lockout: reads its Lease, runs the cutoffs of the namespace's orders, and writes the report."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time
@@ -122,7 +120,7 @@ class LockoutPassRunner:
             if cutoff.by_name and (await ctx.prefix.read_owner()).rival:
                 return []
             progress: LockoutProgress = await FUNCTIONS[cutoff](ctx, lockout)
-        except (Conflict, StepExpired):
+        except Conflict, StepExpired:
             return [AccessEntry(order=named, what=cutoff.purpose, message="This step will be retried.")]
         except (ClusterError, OpenBaoError, ChangedBack, ApplicationError) as error:
             _log.warning(

@@ -5,8 +5,6 @@ ignored, because the kubelet updates their files. A `subPath` mount is bound to 
 binds it again only when the container starts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Collection, Iterator

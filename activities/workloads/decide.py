@@ -5,8 +5,6 @@ one with the new credential is available. So it holds across orders and restarts
 Ready stops the evictions.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

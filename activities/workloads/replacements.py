@@ -4,8 +4,6 @@ Everything follows from the order's status. Its condition `WorkloadsCurrent` nam
 a finished check is not repeated, even after a restart.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The activity that evicts the pods with a replaced credential. `decide` chooses them."""
 
-from __future__ import annotations
-
 import logging
 import random
 from collections.abc import AsyncIterator

@@ -2,14 +2,13 @@
 #
 #   docker build -f deploy/image/Dockerfile -t REGISTRY/c5c3-orders:0.10.0 .
 #
-# To pin both base images, as the release workflow does: --build-arg BASE=debian:bookworm-slim@sha256:... --build-arg TEMPORAL=...
-ARG BASE=debian:bookworm-slim
+# To pin both base images, as the release workflow does: --build-arg BASE=python:3.14-slim-trixie@sha256:... --build-arg TEMPORAL=...
+ARG BASE=python:3.14-slim-trixie
 ARG TEMPORAL=temporalio/temporal:1.9.1
 
 FROM ${TEMPORAL} AS temporal
 
 FROM ${BASE} AS build
-RUN apt-get update && apt-get install -y --no-install-recommends python3-venv
 ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1
 # pip and hatchling have an environment of their own, because nothing is installed at run time.
 RUN python3 -m venv /tools && python3 -m venv --without-pip /opt/c5c3
@@ -28,7 +27,7 @@ RUN install -D -m 644 /source/deploy/image/entrypoint.py /opt/c5c3/app/entrypoin
 RUN /opt/c5c3/bin/python -m compileall -q /opt/c5c3
 
 FROM ${BASE}
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates python3 tini && rm -rf /var/lib/apt/lists/*
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates tini && rm -rf /var/lib/apt/lists/*
 COPY --from=build /opt/c5c3 /opt/c5c3
 # The server of `run`. It is linked statically, so the program of an Alpine image runs on Debian.
 COPY --from=temporal /usr/local/bin/temporal /usr/local/bin/temporal

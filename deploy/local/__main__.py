@@ -25,8 +25,6 @@ C5C3_STACK_MARIADB=replication or galera gives the ControlPlane of a new instanc
 The instance keeps that K-ORC and that MariaDB until `down --forget`.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

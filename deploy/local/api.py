@@ -4,8 +4,6 @@ kubectl loads the schemas of all kinds before each apply, which takes a second w
 client caches each kind's path and leaves validation to the server.
 """
 
-from __future__ import annotations
-
 import base64
 import functools
 import json

@@ -4,8 +4,6 @@ Keys are files of the instance (mode 0600), so cert-manager can later sign with 
 reused until they near expiry, so running processes stay trusted.
 """
 
-from __future__ import annotations
-
 import datetime
 import ipaddress
 from dataclasses import dataclass
@@ -104,7 +102,7 @@ def _signed(kept: x509.Certificate, root: x509.Certificate) -> bool:
     """Verifies the signature, because a re-created authority has the same name as the old one."""
     try:
         kept.verify_directly_issued_by(root)
-    except (ValueError, TypeError, InvalidSignature):
+    except ValueError, TypeError, InvalidSignature:
         return False
     return True
 

@@ -3,11 +3,10 @@
 Debian and Ubuntu leave `ensurepip` out of their python3. Their wheel of pip is then downloaded, and installs itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import importlib.util
 import sys
+import sysconfig
 from pathlib import Path
 
 from deploy.local.commands import run
@@ -21,9 +20,9 @@ _REMEDY = (
 
 
 async def create(folder: Path) -> None:
-    """Keeps a working environment, and replaces one that is unfinished or has lost its interpreter."""
+    """Keeps a working environment of this Python version, and replaces any other."""
     python = folder / "bin" / "python"
-    if python.exists() and (folder / "bin" / "pip").exists():
+    if python.exists() and (folder / "bin" / f"pip{sysconfig.get_python_version()}").exists():
         return
     if any(folder.glob("*")) and not (folder / "pyvenv.cfg").exists():  # --clear would delete its files
         raise PartError(f"{folder} is not a virtual environment: move it away, and run this again")

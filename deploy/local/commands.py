@@ -4,8 +4,6 @@ Secrets are passed by environment, standard input or a file of mode 0600, never 
 the last lines of the program's output.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -3,8 +3,6 @@
 Needs nothing but Python itself, since `make` runs it before anything is installed.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

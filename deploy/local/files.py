@@ -1,7 +1,5 @@
 """Atomic writes of private files (keys, passwords, kubeconfigs), and locks between processes."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import fcntl

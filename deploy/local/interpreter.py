@@ -1,6 +1,6 @@
-"""Prints the Python for the virtual environment: the first suitable and optimized `python3` on the PATH, or this one.
+"""Prints the Python for the virtual environment: one of the version in `.python-version`, or else the running one.
 
-pyenv builds Python without profile-guided optimization by default. Such a build is slower.
+An optimized build is preferred. By default, pyenv builds Python without profile-guided optimization, which is slower.
 """
 
 import os
@@ -8,20 +8,24 @@ import shlex
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
-_SUITS = """
+VERSION = (Path(__file__).parents[2] / ".python-version").read_text().strip()
+_OPTIMIZED = """
 import ensurepip, sys, sysconfig
 options = sysconfig.get_config_var("CONFIG_ARGS") or ""
 # Debian optimizes its build without that option.
-sys.exit(sys.version_info < (3, 11) or not ("--enable-optimizations" in options or sys.base_prefix == "/usr"))
+sys.exit(not ("--enable-optimizations" in options or sys.base_prefix == "/usr"))
 """
 
 
 def choose() -> str:
-    for folder in os.get_exec_path():
-        python = shutil.which("python3", path=folder)
-        if python and subprocess.run([python, "-c", _SUITS], capture_output=True, check=False).returncode == 0:
-            return python
+    found = [python for folder in os.get_exec_path() if (python := shutil.which(f"python{VERSION}", path=folder))]
+    # pyenv's shim is on the PATH even if it cannot run.
+    for check in (_OPTIMIZED, "pass"):
+        for python in found:
+            if subprocess.run([python, "-c", check], capture_output=True, check=False).returncode == 0:
+                return python
     return sys.executable
 
 

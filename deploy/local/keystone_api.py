@@ -4,8 +4,6 @@ It never reads from Kubernetes, so it cannot agree with the product by accident.
 authority.
 """
 
-from __future__ import annotations
-
 import secrets
 import ssl
 from collections.abc import AsyncIterator, Mapping

@@ -3,8 +3,6 @@
 These functions always act as the admin, so a part's own rights are exercised only by that part.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import http.client
@@ -239,7 +237,7 @@ async def answers(url: str, context: ssl.SSLContext | None = None, seconds: floa
         try:
             with opener.open(url, timeout=seconds) as page:
                 return bool(page.status == 200)
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
 
     return await asyncio.to_thread(poll)

@@ -4,8 +4,6 @@ A part owns one long-lived process (or none). Every method may run again after a
 `Part` and overrides what it needs; a module under `deploy/local/parts/` that has a tuple `PARTS` is found by itself.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable, Mapping

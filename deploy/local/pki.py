@@ -1,7 +1,5 @@
 """Keys and certificates of the stack's API servers: one authority for each cluster, made once per instance."""
 
-from __future__ import annotations
-
 import base64
 import json
 import ssl

@@ -4,8 +4,6 @@ The search starts at a hash of the instance's name, so collisions are rare. Bloc
 skipped even if unused, because those instances may start again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json
@@ -45,7 +43,7 @@ def written(folder: Path) -> dict[str, int]:
     """The instance's recorded ports, if any. The file is written atomically."""
     try:
         kept: dict[str, int] = json.loads((folder / "ports.json").read_text())
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return {}
     return kept
 

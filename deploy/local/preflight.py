@@ -3,17 +3,16 @@
 The builds take minutes. Each source is used once before them, so that an unreachable one is reported in seconds.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
+from sysconfig import get_python_version
 
 import psutil
 
-from deploy.local import stack
+from deploy.local import interpreter, stack
 from deploy.local.part import PartError, Stack, full_disk, home
 from deploy.local.parts import is_left_out
 from deploy.local.parts.rabbitmq import has_broker
@@ -60,6 +59,11 @@ class Missing:
 
 async def run(progress: Shown, here: Stack | None = None) -> None:
     """Raises PartError with a remedy. `here` is the instance to start, which may remember a K-ORC."""
+    if (running := get_python_version()) != interpreter.VERSION:
+        raise PartError(
+            f"the stack's Keystone needs Python {interpreter.VERSION}, and .venv has {running}: put "
+            f"python{interpreter.VERSION} on the PATH, run `make clean`, and run this again"
+        )
     base = home()
     stack.make_folder(base)
     if not is_left_out("mariadb"):

@@ -5,8 +5,6 @@ launcher killed right after the start, is inherited by children, and is safe aga
 id, digest) distinguishes the leader from its children and an outdated process from a current one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import hashlib
@@ -69,7 +67,7 @@ def log_path(stack: Stack, part: str) -> Path:
 def read_note(stack: Stack, part: str) -> Note | None:
     try:
         return Note(**json.loads(note_path(stack, part).read_text()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return None
 
 
@@ -99,7 +97,7 @@ def marked(folder: Path, part: str | None = None) -> list[psutil.Process]:
             env = process.environ()
             if env.get(FOLDER_MARK) == str(folder) and part in (None, env.get(PART_MARK)):
                 found.append(process)
-        except (psutil.Error, OSError):
+        except psutil.Error, OSError:
             continue
     return [p for p in found if p.pid != os.getpid()]
 

@@ -3,8 +3,6 @@
 Delivered Secrets contain Service names. Tests and users map them here before connecting.
 """
 
-from __future__ import annotations
-
 from urllib.parse import urlsplit
 
 from deploy.local.part import Stack

@@ -3,8 +3,6 @@
 A terminal updates that last line in place. Elsewhere it is printed twice a minute, so that a log stays short.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext

@@ -5,8 +5,6 @@ again repairs an instance. Locks are per part, so two runs on one instance share
 which makes a concurrent `up` stop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re
@@ -408,7 +406,7 @@ async def _await_answer(stack: Stack, part: Part, patience: float) -> None:
 async def _answers(stack: Stack, part: Part) -> bool:
     try:
         return await asyncio.wait_for(part.ready(stack), 10)
-    except (TimeoutError, OSError):
+    except TimeoutError, OSError:
         return False
 
 

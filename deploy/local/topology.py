@@ -4,8 +4,6 @@ C5C3_STACK_MARIADB gives one of them to the plane `cp`, and the instance remembe
 their own. Keystone always stays on the ordinary server. `parts.replicated` has the processes.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

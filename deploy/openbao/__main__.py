@@ -10,8 +10,6 @@ All settings are passed as arguments, and secrets are read from files ("-" is
 standard input). Variables such as BAO_TOKEN are ignored.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from types import SimpleNamespace

@@ -5,8 +5,6 @@ is set. The objects in `extras` are neither read nor written in a minimal layout
 certificate stores in the environment are ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any

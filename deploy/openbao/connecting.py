@@ -1,7 +1,5 @@
 """The options for reaching OpenBao: its client certificate from files or from a Secret, and a tunnel to its Service."""
 
-from __future__ import annotations
-
 import base64
 import os
 import sys

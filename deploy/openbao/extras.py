@@ -1,7 +1,5 @@
 """The parts of CobaltCore's layout that c5c3-orders does not use. The setup creates them only on request."""
 
-from __future__ import annotations
-
 from collections.abc import Set
 
 from deploy.openbao import layout

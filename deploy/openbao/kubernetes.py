@@ -3,8 +3,6 @@
 It runs kubectl, so every authentication method works.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re

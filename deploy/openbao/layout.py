@@ -3,8 +3,6 @@
 The names are a contract: other programs and the product ask for exactly these. `extras` lists CobaltCore's own.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any

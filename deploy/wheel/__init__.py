@@ -4,8 +4,6 @@ Public packages are also called `workflows` and `watcher`, so the wheel keeps it
 `.pth` file appends that folder to the import path, where other packages take precedence. The commands put it first.
 """
 
-from __future__ import annotations
-
 import sys
 from importlib.machinery import PathFinder
 from importlib.util import module_from_spec

@@ -5,8 +5,6 @@ rounds warm the stack up and are discarded. Run it on an otherwise idle machine.
 compared with those of another commit too.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -4,8 +4,6 @@ Both run on one stack, in turns, so that a change of the machine's speed affects
 watcher from its source tree, warms them up, and then measures every batch size. The script takes a turn as well.
 """
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 from collections import defaultdict

@@ -5,8 +5,6 @@ one ordered user is disabled, because a finding is confirmed by a second pass. N
 OpenBao is not compared. The instance is removed at the end.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

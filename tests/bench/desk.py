@@ -4,8 +4,6 @@ Both methods use the same user and client, and get their results from a watch op
 operations never poll.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Counts an order's history events, across continue-as-new, and the actions that Temporal Cloud would bill."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """Counts Keystone's requests from its access log. They all come from K-ORC, or from the stand-in for its roles."""
 
-from __future__ import annotations
-
 import re
 import statistics
 from collections import Counter

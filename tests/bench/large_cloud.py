@@ -5,8 +5,6 @@ also has three Ready orders and their children, which go directly into etcd, bec
 One tenant's objects pass the API server first, so that they are validated and have the size of real ones.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

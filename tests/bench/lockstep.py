@@ -4,8 +4,6 @@ The proxies hold every request until no thread of the stack can run, and then re
 The ticks between two moments are the longest chain of round trips between them. Computation counts as nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

@@ -4,8 +4,6 @@ Both sizes alternate on the real stack within one run. Afterwards as many namesp
 plane writes a store in each. External Secrets and cert-manager do not run. The instance is removed at the end.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -3,8 +3,6 @@
 The neighbours are users with a role on one project, as in a course, and ten projects with a reserved name.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 from contextlib import asynccontextmanager

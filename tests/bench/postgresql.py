@@ -3,8 +3,6 @@
 One stack's worker and watcher use both in turns, so that nothing else differs.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

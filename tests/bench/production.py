@@ -4,8 +4,6 @@ The API server, Temporal and Keystone each move to another port, and a proxy tha
 place. So all clients have the same latency: the worker, the watcher, the script, and controllers such as K-ORC.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace

@@ -4,8 +4,6 @@ It counts those to the API server, Temporal and Keystone, by every client. The c
 the machine is so overloaded that a step's wait times out. They ignore processor time, so they overstate a gain.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import statistics

@@ -1,7 +1,5 @@
 """The rounds of a benchmark: each creates a batch of orders, or their children by hand, and deletes it again."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import sys

@@ -1,7 +1,5 @@
 """The desk for services: a catalog entry with two endpoints, an account with its own project and two roles."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Mapping, Sequence

@@ -6,8 +6,6 @@ workers  a batch of KeystoneServices by the script of `make bench`, with one wor
 Run it on an otherwise idle machine. The instance starts empty and is removed afterwards.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import statistics

@@ -1,7 +1,5 @@
 """The result table: a baseline, the measured value, their ratio and its limit."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -37,6 +35,6 @@ def printed(rows: Sequence[Row], columns: tuple[str, str] = ("by hand", "ordered
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     text = []
     for what, *figures in lines:
-        cells = [what.ljust(widths[0]), *map(str.rjust, figures, widths[1:])]
+        cells = [what.ljust(widths[0]), *map(str.rjust, figures, widths[1:], strict=False)]
         text.append("  ".join(cells).rstrip())
     return "\n".join(text)

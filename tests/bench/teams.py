@@ -1,7 +1,5 @@
 """The desk for teams: a project, a user, its role and an application credential, applied and deleted together."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time

@@ -1,7 +1,5 @@
 """`make bench ARGS=--trace`: a timeline of the API requests of one order, which shows its critical path."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

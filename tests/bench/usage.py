@@ -1,7 +1,5 @@
 """Samples processor time and memory of the stack's parts. Totals continue across restarts."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import defaultdict

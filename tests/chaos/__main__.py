@@ -3,8 +3,6 @@
 A seed fixes the choices, but not their timing. After a violation the instance stays up.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

@@ -6,8 +6,6 @@ change counts as settled only when the imports from before it are gone, K-ORC ha
 still shows the change. Until then the administrator repeats it. Afterwards nothing excuses an enabled user.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections import Counter

@@ -3,8 +3,6 @@
 It knows only the specs that the run has applied and the documented names. It reads no status and no child of an order.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from typing import NamedTuple

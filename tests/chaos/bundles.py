@@ -1,7 +1,5 @@
 """The orders of a run. A bundle is placed and deleted together, and all its resources contain its name."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 from enum import Enum

@@ -1,7 +1,5 @@
 """Clients that read every delivered Secret and log in with it, throughout a run."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 

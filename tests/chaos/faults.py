@@ -4,8 +4,6 @@ Faults at random times rarely hit a teardown. So half of them wait for a chosen 
 server's audit log shows within milliseconds.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

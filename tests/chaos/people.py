@@ -1,7 +1,5 @@
 """What tenants, the plane's owner and administrators do during a run. An action that meets a fault is dropped."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import secrets

@@ -1,7 +1,5 @@
 """One run: people, clients and faults side by side, then the recovery, an audit, the deletion and a last audit."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import secrets

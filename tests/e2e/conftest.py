@@ -1,7 +1,5 @@
 """Fixtures for the tests on the whole stack."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.stack.bystander import bystander

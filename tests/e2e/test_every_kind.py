@@ -1,7 +1,5 @@
 """Every kind's life, once and side by side. It is the only test of `make test` on the whole stack."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.clients.kube.clusters import REGISTRATION_LABEL

@@ -1,7 +1,5 @@
 """Removes one guard or operand at a time, and lists the removals that no quick test notices."""
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import multiprocessing

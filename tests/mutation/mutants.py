@@ -1,7 +1,5 @@
 """Finds the mutants of a module, and compiles the module with one mutant or with recorders for all of them."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """The pytest plugin that records the tests, and then tries each mutant in a forked process."""
 
-from __future__ import annotations
-
 import builtins
 import gc
 import json

@@ -3,8 +3,6 @@
 The files run in the order of their numbers, on one cluster. Each installs or upgrades the release that it needs.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

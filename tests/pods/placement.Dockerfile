@@ -1,6 +1,5 @@
 # The tenant's workload in the pod tests. The build context is `deploy`.
-FROM localhost/base
-RUN apt-get update && apt-get install -y --no-install-recommends python3-venv
+FROM localhost/python
 COPY local/placement.lock local/uwsgi.lock image/unlocked.txt /
 RUN python3 -m venv /opt/placement \
     && /opt/placement/bin/pip install --no-cache-dir --no-deps -r /placement.lock -r /uwsgi.lock \

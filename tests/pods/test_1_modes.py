@@ -1,7 +1,5 @@
 """The chart's two modes, one pod and an external Temporal, without the optional systems."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

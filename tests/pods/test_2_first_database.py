@@ -1,7 +1,5 @@
 """The manual's way from an installed chart to a database in a tenant's pod."""
 
-from __future__ import annotations
-
 import json
 import re
 

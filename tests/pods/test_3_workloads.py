@@ -1,7 +1,5 @@
 """Placement runs from the printed Deployment through rotations, first without Reloader and then with it."""
 
-from __future__ import annotations
-
 import json
 from datetime import datetime, timedelta
 from functools import partial

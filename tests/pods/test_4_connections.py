@@ -1,7 +1,5 @@
 """The operator's pods connect to a target cluster, to Temporal with mutual TLS, and to OpenBao with a bound token."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """`helm upgrade` and `helm rollback`, with orders that the previous release has created."""
 
-from __future__ import annotations
-
 import amqp
 import pytest
 import yaml

@@ -1,7 +1,5 @@
 """The connections that the pods have made in the earlier files, and the removal of the installation."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

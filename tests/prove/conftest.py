@@ -5,8 +5,6 @@ C5C3_PROVE_SECONDS   how long "left alone" is (600)
 C5C3_PROVE_KEEP      set: the instance stays up
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

@@ -1,7 +1,5 @@
 """Login plugins, an ended token and a rotated CA, on API servers of their own."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

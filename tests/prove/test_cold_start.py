@@ -4,8 +4,6 @@ One order is served on the whole stack. Copies of its objects are written into t
 creating them through the API takes two requests each. The watcher reads them from that instance's real API server.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import time

@@ -6,8 +6,6 @@ C5C3_PROVE_SEALED     how long OpenBao is sealed, in each half (20 s)
 On the instance of the end-to-end tests (C5C3_STACK_TEST_INSTANCE), for it has the stores and the stand-in.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

@@ -3,8 +3,6 @@
 The product's delivery relies on this behaviour of the real cert-manager, External Secrets and OpenBao.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

@@ -1,7 +1,5 @@
 """One grant has one owner, on the real Keystone: after a group's rename, and on a project that was made by hand."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Temporal, the API server and the watcher killed while orders are written: all of them are served afterwards."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

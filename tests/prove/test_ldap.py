@@ -1,7 +1,5 @@
 """Groups of a real LDAP domain: Debian's slapd behind the stack's Keystone."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import socket

@@ -3,8 +3,6 @@
 Both orders are left alone in the same ten minutes. Counted by the API server's audit log and by Temporal, not by us.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from dataclasses import dataclass

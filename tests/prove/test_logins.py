@@ -1,7 +1,5 @@
 """Delivered credentials keep working through rotations, outages and a renewed authority. `-s` shows the figures."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable

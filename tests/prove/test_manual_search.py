@@ -1,7 +1,5 @@
 """The search of the manual's site, in a real browser."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from urllib.parse import quote

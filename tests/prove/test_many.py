@@ -1,7 +1,5 @@
 """Two hundred at once, with both programs killed meanwhile: each is served once, and nothing of them is left."""
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import time

@@ -3,8 +3,6 @@
 Each test starts both processes anew, and reads their peak memory from the kernel. `-s` shows the figures.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

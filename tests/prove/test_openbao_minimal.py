@@ -1,7 +1,5 @@
 """The stack sets up OpenBao with --minimal. That is enough for every kind, and the upgrade steps add nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """Who gets which credentials, with real logins: tokens of the cluster, OpenBao's policies, MariaDB's grants."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import uuid

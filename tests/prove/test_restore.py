@@ -1,7 +1,5 @@
 """The restores that tests/e2e/outages leaves out, and what `after-restore` reports."""
 
-from __future__ import annotations
-
 import json
 import re
 

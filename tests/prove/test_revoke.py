@@ -1,7 +1,5 @@
 """A lockout outlasts outages, and does not hold deletions."""
 
-from __future__ import annotations
-
 import pytest
 
 from deploy.local import kube

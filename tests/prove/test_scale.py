@@ -1,7 +1,5 @@
 """A small run of `make scale`."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.scale.measure import measure

@@ -6,8 +6,6 @@ C5C3_PROVE_OUTAGE    how long each outage lasts (120 s)
 On the instance of the end-to-end tests (C5C3_STACK_TEST_INSTANCE), for it has the stores and the stand-in.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

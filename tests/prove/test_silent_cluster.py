@@ -1,7 +1,5 @@
 """Orders on a target cluster that does not answer do not hold up the management cluster. `-s` shows the figures."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import statistics

@@ -1,7 +1,5 @@
 """The stand-ins against what the real controllers were seen to do, over the real K-ORC, Keystone and MariaDB."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Logins through scheduled rotations, and a hundred tenants at once. `-s` shows the figures."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

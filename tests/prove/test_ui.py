@@ -3,8 +3,6 @@
 C5C3_E2E_PICTURES   a folder for the screenshots; the source of those in `docs/images`
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Callable

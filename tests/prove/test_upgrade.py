@@ -1,7 +1,5 @@
 """From each release before the previous one to this checkout. tests/e2e/outages has the previous release."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -3,8 +3,6 @@
 The packages come from the package index. The git URL installs the last commit, not the working tree.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

@@ -4,8 +4,6 @@ Worker and watcher have their default settings. Processor time without a named p
 Temporal together; `management` is the API server.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

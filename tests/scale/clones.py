@@ -5,8 +5,6 @@ so that the product finds nothing to change in it. It keeps the original's SQL u
 role, because a grant can have only one order.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import uuid

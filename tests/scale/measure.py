@@ -1,7 +1,5 @@
 """The measurements at one size: a cold start, new orders, and an edit of a plane."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import signal

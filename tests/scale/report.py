@@ -1,7 +1,5 @@
 """The table of all sizes, with each figure's fitted growth and its limit."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from math import log

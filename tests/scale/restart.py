@@ -3,8 +3,6 @@
 The runs are first started at a high rate and without a worker, because reconciling 10,000 orders takes 20 minutes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shutil

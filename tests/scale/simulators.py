@@ -5,8 +5,6 @@ and keep no Keystone, so their cost does not depend on the number of orders: a p
 other resource exists. A failure is reported in the object's status and retried after a second.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import defaultdict

@@ -4,8 +4,6 @@ API server, Temporal, OpenBao and MariaDB are real. Orders come in sets with one
 the first set of each plane, and the other sets are copies of it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import json

@@ -1,7 +1,5 @@
 """Prints a Markdown table of the CPU and memory that one worker and one watcher need, by the number of orders."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

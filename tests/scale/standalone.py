@@ -4,8 +4,6 @@ During the hour, 20 more orders wait for a plane that does not exist, and each R
 every 20 minutes.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -5,8 +5,6 @@ histories come first, and compete with each other. The others compete with the a
 is limited to its request too, and Temporal is not limited.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

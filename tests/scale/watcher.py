@@ -3,8 +3,6 @@
 With SCALE_BY_NAME set, it signals the orders by name, so that the first ones are an even sample of all kinds.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

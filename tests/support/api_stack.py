@@ -1,7 +1,5 @@
 """Real API servers without K-ORC, and one test's part of them, as fixtures."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncIterator
 

@@ -3,8 +3,6 @@
 A watch is logged at its start and at its end. It counts as one request, with its last status code.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import uuid

@@ -1,7 +1,5 @@
 """Runs the CLI in the test's process, against real API servers."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from pathlib import Path

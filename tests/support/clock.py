@@ -5,8 +5,6 @@ read, so nothing may be in transit outside the loop. Work for threads is therefo
 the loop's own servers over socket pairs, because the kernel may deliver a TCP packet late. Other ports refuse.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import datetime
@@ -18,12 +16,10 @@ import socket
 import sys
 import time
 from collections.abc import Callable, Coroutine, Iterator
-from typing import Any, TypeVar
+from typing import Any
 from unittest import mock
 
 import aiohappyeyeballs
-
-Answer = TypeVar("Answer")
 
 _BEGIN = datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC)
 _READERS = ("activities.", "workflows.", "tests.", "watcher.queue.orphans")
@@ -113,7 +109,7 @@ def virtual(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., Non
     return run_test
 
 
-def run(story: Coroutine[Any, Any, Answer]) -> Answer:
+def run[Answer](story: Coroutine[Any, Any, Answer]) -> Answer:
     """Runs a coroutine to completion on its own loop and clock."""
     clock = Clock()
     loop = Loop(clock)

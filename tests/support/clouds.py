@@ -1,7 +1,5 @@
 """Parses each clouds.yaml once, because the stories read the same documents after every turn."""
 
-from __future__ import annotations
-
 import pickle
 from functools import lru_cache
 from typing import Any

@@ -3,8 +3,6 @@
 C5C3_CLI_PAGES   a folder for the output, one file per run
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -4,12 +4,9 @@ A TLS handshake costs as much as several requests, and a step opens a connection
 test still gets its own `Cluster`, so watches and remembered failures do not carry over.
 """
 
-from __future__ import annotations
-
 from dataclasses import fields
 from pathlib import Path
-
-from typing_extensions import override
+from typing import override
 
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import connect_management

@@ -3,8 +3,6 @@
 OpenBao, MariaDB and the other controllers are fakes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from base64 import b64decode

@@ -1,7 +1,5 @@
 """The ways in which editors and shells save the same text."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Callable
 

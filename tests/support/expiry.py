@@ -1,7 +1,5 @@
 """Builds orders whose delivered credential expires."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Parses `cloud.conf` as its Go readers do."""
 
-from __future__ import annotations
-
 import re
 
 

@@ -3,13 +3,9 @@
 The requests reach the cluster unchanged. The test controls only their timing and their responses.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
-from typing import Any
-
-from typing_extensions import override
+from typing import Any, override
 
 from activities.api.kinds import Kind
 from activities.clients.errors import ClusterError

@@ -4,14 +4,12 @@ That proves no schema, right or race. Tests of those are marked `real_server`, a
 servers too.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
+from typing import override
 
 import pytest
 import pytest_asyncio
-from typing_extensions import override
 
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters

@@ -1,7 +1,5 @@
 """Kubeconfigs for a scripted HTTPS server that requires a client certificate."""
 
-from __future__ import annotations
-
 import base64
 import json
 

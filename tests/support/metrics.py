@@ -1,7 +1,5 @@
 """Reads the steps' duration and error metrics as Prometheus would."""
 
-from __future__ import annotations
-
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.support.telemetry import Told

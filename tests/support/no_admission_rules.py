@@ -1,7 +1,5 @@
 """Removes our admission rules from the target cluster, to imitate an older or foreign definition."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """Builds the summary of an order that the CLI prints."""
 
-from __future__ import annotations
-
 from activities.api.kinds import KEYSTONE_PROJECT
 from activities.clients.kube.cluster import Object
 from worker.cli.cluster import orders

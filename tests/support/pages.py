@@ -1,7 +1,5 @@
 """Parses documentation pages: fenced blocks, tables, links and headings."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A login plugin for kubeconfigs, and a terminal in which a program can run it."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Manifests of pods and their controllers, with the status that a kubelet would write."""
 
-from __future__ import annotations
-
 from activities.api.times import rfc3339
 
 HASH = "5d8f7c9b4"

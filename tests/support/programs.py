@@ -3,8 +3,6 @@
 Tests that run single steps stop the programs first.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import uuid

@@ -1,7 +1,5 @@
 """Fails a test if a fake receives a write during a read-only check. `Runner` marks the checks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

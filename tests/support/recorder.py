@@ -1,7 +1,5 @@
 """The pytest plugin behind `tests/proof.py`. It lists the tests, runs only the wanted ones, and records each pass."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path
@@ -61,7 +59,7 @@ class _Recorder:
     def pytest_runtest_teardown(self, nextitem):
         try:
             return (yield)
-        except (Exception, pytest.fail.Exception):
+        except Exception, pytest.fail.Exception:
             if nextitem is None:
                 self._append(SESSION_FAILED)
             raise

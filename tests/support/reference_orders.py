@@ -1,7 +1,5 @@
 """Provisioned orders as CobaltCore leaves them. No code of the product builds their children."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An example registration: its order, its two blocks and its children."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Runs worker and watcher from another commit of this repository on the local stack."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 from collections.abc import Iterator

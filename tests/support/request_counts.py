@@ -3,8 +3,6 @@
 If a change adds a request on purpose, correct the number here and give the reason in the commit.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

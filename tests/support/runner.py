@@ -1,11 +1,7 @@
 """The product's step runner, with each activity as an attribute."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
-from typing import Any
-
-from typing_extensions import override
+from typing import Any, override
 
 from activities.api.payloads import RemovalOutcome, RotationRequest, StepInput
 from activities.api.verdict import Outcome

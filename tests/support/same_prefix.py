@@ -1,7 +1,5 @@
 """Finds two namespaces in which orders of one name have the same child prefix, as a tenant with `pr-*` can."""
 
-from __future__ import annotations
-
 import hashlib
 from functools import cache
 

@@ -1,7 +1,5 @@
 """Temporal's workflow sandbox, which rejects non-deterministic calls such as clocks and random numbers."""
 
-from __future__ import annotations
-
 import ast
 from functools import cache
 from pathlib import Path

@@ -12,8 +12,6 @@ That runs the page's commands with your environment and prints the output of eac
 replaces the page's `text` blocks that differ.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A temporary checkout with a few tests, for the tests of the test runner."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

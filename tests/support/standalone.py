@@ -1,7 +1,5 @@
 """`c5c3-orders run` as a process, on ports of its own."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """This process's telemetry, as fixtures."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A Temporal dev server, as a fixture."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import timedelta
 

@@ -4,8 +4,6 @@ The product and the fake controllers take turns, so nothing waits and each state
 and labels are spelled out here instead of imported, because they are part of the interface.
 """
 
-from __future__ import annotations
-
 import hashlib
 from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Orders, planes and K-ORC objects as the API server would hold them, for the pure tests."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

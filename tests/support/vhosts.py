@@ -1,7 +1,5 @@
 """Helpers for the tests of a vhost's ownership. Tags are computed independently of the product."""
 
-from __future__ import annotations
-
 import hashlib
 
 from activities.api.order import OrderRef

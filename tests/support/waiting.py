@@ -1,7 +1,5 @@
 """Polling for tests."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import time

@@ -4,11 +4,10 @@ Tests are not type-checked. So if the product renames a method, a fake's version
 says so. Each overriding method therefore has the decorator `@override`, which these tests compare with the base class.
 """
 
-from __future__ import annotations
-
 import importlib
 import inspect
 import re
+from annotationlib import Format
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
@@ -67,10 +66,12 @@ def methods() -> list[Method]:
 
 def accepts_same_arguments(function: Callable[..., Any], inherited: Callable[..., Any]) -> bool:
     """True if the function has the inherited parameters by the same names and positions, or `*args` and `**kwargs`."""
-    own = inspect.signature(function).parameters
+    own = inspect.signature(function, annotation_format=Format.STRING).parameters
     kinds = {parameter.kind for parameter in own.values()}
     positional = [name for name, parameter in own.items() if parameter.kind is parameter.POSITIONAL_OR_KEYWORD]
-    for position, (name, parameter) in enumerate(inspect.signature(inherited).parameters.items()):
+    for position, (name, parameter) in enumerate(
+        inspect.signature(inherited, annotation_format=Format.STRING).parameters.items()
+    ):
         if parameter.kind is parameter.KEYWORD_ONLY:
             is_accepted = name in own or parameter.VAR_KEYWORD in kinds
         elif position < len(positional):

@@ -1,7 +1,5 @@
 """The watcher's event sources, and the functions that map a watched object to the orders that it concerns."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

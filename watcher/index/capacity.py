@@ -5,8 +5,6 @@ a limit, and so has each target cluster. The watcher ignores an object that does
 that has it. The namespaces of ControlPlanes have no limit, because they hold the children of all orders.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Collection

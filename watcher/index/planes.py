@@ -1,7 +1,5 @@
 """What the index knows about ControlPlanes."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Collection, Iterable, Iterator, Mapping

@@ -6,8 +6,6 @@ change of one of the namespace's children, and at intervals. The intervals also 
 A Lease in a namespace without a ControlPlane starts no run, because a tenant may have written it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

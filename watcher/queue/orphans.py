@@ -7,8 +7,6 @@ A restore or a rebuilt cluster also leaves children without orders for a while. 
 ControlPlane is paused, or while several namespaces of one cluster have orphans.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

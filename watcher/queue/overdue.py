@@ -1,7 +1,5 @@
 """Signals the orders whose wait no event would end."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterable

@@ -9,8 +9,6 @@ A tenant can write the status of an order on a target cluster. So unassigned ord
 recovery signals only the orders on its own cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

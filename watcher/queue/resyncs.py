@@ -11,8 +11,6 @@ A tenant can write the status of an order on a target cluster. So an unassigned 
 rejection that is reported there stops the other orders' resyncs only if a child has reported one too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

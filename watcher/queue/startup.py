@@ -1,7 +1,5 @@
 """Decides which orders are signalled when the watcher starts."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import logging

@@ -1,7 +1,5 @@
 """The work queue: keeps at most one pending signal per order, and retries it until Temporal accepts it."""
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import itertools

@@ -1,7 +1,5 @@
 """`python -m watcher.standalone`, which is `c5c3-orders run`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NoReturn
 

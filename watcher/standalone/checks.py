@@ -1,7 +1,5 @@
 """The checks and warnings at the start of `c5c3-orders run`."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The watcher's Lease, as `run` holds it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

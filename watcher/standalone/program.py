@@ -5,8 +5,6 @@ process is killed or suspended. A requested stop lets running steps finish and t
 the process at once and keeps the Lease, so that a standby does not start while requests are under way.
 """
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import logging

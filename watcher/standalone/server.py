@@ -5,8 +5,6 @@ pipe from this process and kills the group when the pipe closes. The separate gr
 from the server, which the worker needs until its steps have finished.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

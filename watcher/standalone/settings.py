@@ -1,7 +1,5 @@
 """The options of `run`, and its settings: those of worker and watcher, except the ones for an external Temporal."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ The UI accepts any `Host` header, so a page could reach it by DNS rebinding, and
 it listens at an address that no browser connects to, and this proxy serves it on the documented port.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ipaddress
 import secrets
@@ -75,7 +73,7 @@ async def _forward(ui: tuple[str, int], request: web.BaseRequest) -> web.Respons
             return web.Response(
                 status=response.status, headers=_end_to_end(response.headers), body=await response.read()
             )
-    except (aiohttp.ClientError, TimeoutError):
+    except aiohttp.ClientError, TimeoutError:
         return web.Response(status=502, text="The Temporal UI is not responding.\n")
 
 

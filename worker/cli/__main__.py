@@ -6,8 +6,6 @@
 130  interrupted
 """
 
-from __future__ import annotations
-
 import importlib
 import json
 import os

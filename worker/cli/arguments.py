@@ -1,7 +1,5 @@
 """Parses kinds, orders, durations and conditions as people type them. Invalid text raises a click usage error."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Callable, Sequence

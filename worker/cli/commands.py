@@ -3,13 +3,11 @@
 Only the module of that function is imported, so only a command that connects to Temporal loads its SDK.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import pkgutil
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from activities.api.order import OrderRef
 from worker.cli.cluster.clients import CliClients, CommandLineSettings, describe_error, is_temporal_error, settings
@@ -20,7 +18,6 @@ from worker.settings import BadSettings
 if TYPE_CHECKING:
     from activities.api.declaration import DeclaredKinds
 
-T = TypeVar("T")
 
 _FUNCTIONS = {
     "list": "listing.listing:run",
@@ -72,7 +69,7 @@ def checked_settings(**flags: str | None) -> CommandLineSettings:
         raise CommandError(str(error), 2) from None
 
 
-def run_connected(clients: CliClients, work: Callable[[], Awaitable[T]]) -> T:
+def run_connected[T](clients: CliClients, work: Callable[[], Awaitable[T]]) -> T:
     """Runs `work`, and then closes the connections. Raises CommandError for any failure."""
 
     async def connected() -> T:
@@ -81,7 +78,7 @@ def run_connected(clients: CliClients, work: Callable[[], Awaitable[T]]) -> T:
 
     try:
         return asyncio.run(connected())
-    except (CommandError, BrokenPipeError):
+    except CommandError, BrokenPipeError:
         raise
     except Exception as error:
         if is_temporal_error(error):

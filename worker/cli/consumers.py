@@ -1,7 +1,5 @@
 """Finds the workloads that still use a replaced credential."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

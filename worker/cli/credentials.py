@@ -3,8 +3,6 @@
 It reads with the caller's own login, and never with that of a target cluster's registration.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 import sys

@@ -3,8 +3,6 @@
 Each function edits `ctx.params`, which then become the keyword arguments of the command's function.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

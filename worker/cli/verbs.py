@@ -1,7 +1,5 @@
 """The parts that the commands share: the group, the options, and the completion of kinds and names."""
 
-from __future__ import annotations
-
 import difflib
 import re
 import sys

@@ -1,7 +1,5 @@
 """Finds the runs whose workflow task fails. The watcher restarts them, and `doctor` and `explain` name them."""
 
-from __future__ import annotations
-
 import json
 
 from temporalio.client import WorkflowExecution, WorkflowExecutionDescription

@@ -1,7 +1,5 @@
 """/healthz, /readyz and /metrics on one port. Worker and watcher each supply their readiness handler."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable
 

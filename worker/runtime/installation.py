@@ -5,8 +5,6 @@ write none and keep those that they find. So the annotations count only for the 
 Lease without valid ones belongs to an installation with an external Temporal.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields, replace
 
 from activities.api.kinds import LEASE

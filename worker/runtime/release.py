@@ -1,7 +1,5 @@
 """The product's version."""
 
-from __future__ import annotations
-
 import hashlib
 import importlib.metadata
 from functools import cache

@@ -3,8 +3,6 @@
 A program's code is imported after arguments and settings are checked, so that help and errors appear at once.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import sys
@@ -12,15 +10,16 @@ from collections.abc import Sequence
 from typing import Any, NoReturn
 
 import click
+from pydantic_settings import BaseSettings
 
 from worker.runtime.imports import importing as importing
 from worker.runtime.release import version
-from worker.settings import BadSettings, S, describe, load
+from worker.settings import BadSettings, describe, load
 
 _KEEP_UNKNOWN = {"ignore_unknown_options": True, "allow_extra_args": True}
 
 
-def configure(settings: type[S], argv: Sequence[str] | None, prog: str, purpose: str) -> S:
+def configure[S: BaseSettings](settings: type[S], argv: Sequence[str] | None, prog: str, purpose: str) -> S:
     """Returns the settings. Exits with 0 after --help or --version, 1 for bad settings, and 2 for other arguments."""
     # `\b` keeps click from rewrapping the list.
     parse_options(argv, prog, purpose, f"\b\nSettings (environment variables):\n{describe(settings)}")
@@ -60,7 +59,7 @@ def parse(command: click.Command, argv: Sequence[str] | None, prog: str) -> Any:
     return result
 
 
-def load_settings_or_exit(settings: type[S], **given: Any) -> S:
+def load_settings_or_exit[S: BaseSettings](settings: type[S], **given: Any) -> S:
     try:
         return load(settings, **given)
     except BadSettings as error:

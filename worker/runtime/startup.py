@@ -1,7 +1,5 @@
 """The parts that the start checks of worker, watcher and `c5c3-orders run` share, and their handling of signals."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math
@@ -9,7 +7,7 @@ import os
 import signal
 from collections.abc import Awaitable, Callable, Coroutine
 from enum import Enum, auto
-from typing import Any, TypeVar
+from typing import Any
 
 from activities.api.kinds import LEASE, Kind
 from activities.api.naming import WATCHER_LEASE
@@ -17,7 +15,6 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 
 _log = logging.getLogger(__name__)
-T = TypeVar("T")
 
 _PATIENCE_SECONDS = 30.0
 
@@ -43,7 +40,7 @@ def startup_patience() -> float:
     return math.inf if in_pod() else _PATIENCE_SECONDS
 
 
-async def retry_transient_errors(
+async def retry_transient_errors[T](
     request: Callable[[], Awaitable[T]], *, timeout: float = math.inf, pause: float = 0.5, longest_pause: float = 10.0
 ) -> T:
     """Repeats a request to the management cluster while it fails with a transient error, and returns its result.
@@ -117,7 +114,7 @@ def on_stop_signal(callback: Callable[[], None]) -> None:
         asyncio.get_running_loop().add_signal_handler(number, callback)
 
 
-async def run_or_cancel_on_stop(stop: asyncio.Event, work: Coroutine[Any, Any, T]) -> T:
+async def run_or_cancel_on_stop[T](stop: asyncio.Event, work: Coroutine[Any, Any, T]) -> T:
     """Returns the result of `work`, or cancels it and raises `StopRequested` if `stop` is set first."""
     task = asyncio.create_task(work)
     stopped = asyncio.create_task(stop.wait())

@@ -1,7 +1,5 @@
 """The connection to Temporal, shared by worker, watcher and CLI."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import logging
@@ -85,7 +83,7 @@ def _read_ca_bundle(file: Path | None) -> bytes | None:
     try:
         content = text_files.pem(text_files.read(file))
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=content.decode())
-    except (ssl.SSLError, text_files.UnreadableContent):
+    except ssl.SSLError, text_files.UnreadableContent:
         raise BadCredentials(
             f"C5C3_TEMPORAL_TLS_CA {file} contains no certificate: use a PEM file with the CA certificate"
         ) from None

@@ -4,8 +4,6 @@ The request and its progress are stored on a Lease, so a run can stop at any poi
 starts a new run when the request or a child changes, and periodically.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import timedelta
 

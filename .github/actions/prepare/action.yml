@@ -1,16 +1,12 @@
 name: Prepare
 description: Installs Python and micromamba, and restores the programs of the local stack.
-inputs:
-  python:
-    description: The version of Python.
-    default: "3.11"
 runs:
   using: composite
   steps:
     - uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
       id: python
       with:
-        python-version: ${{ inputs.python }}
+        python-version-file: .python-version
     # The stack takes its servers from conda-forge, which is quicker than building them.
     - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       with:

@@ -1,7 +1,5 @@
 """The fields that are read from a target cluster, apart from an order's spec."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any

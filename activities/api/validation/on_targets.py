@@ -1,7 +1,5 @@
 """Lists the kinds of order that can live on a target cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from activities.api import kinds

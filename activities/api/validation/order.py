@@ -1,7 +1,5 @@
 """Validates an order's body once, where it is read."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The rules with which a spec's model repeats the validation of its CRD."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Reads and parses the responses of an API server within limits on memory and CPU."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import re

@@ -5,8 +5,6 @@ Orders are served in both. Only a registration without lists covers the whole cl
 A third list, `previousNames`, has the names under which the same cluster was registered before.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time
@@ -94,7 +92,7 @@ def kubeconfig_of(secret: Object) -> bytes:
     data = secret.get("data") or {}
     try:
         return text_files.from_base64(data["kubeconfig"] or "")
-    except (KeyError, text_files.UnreadableContent):
+    except KeyError, text_files.UnreadableContent:
         raise _invalid_registration(
             secret, f"it has no readable key 'kubeconfig' (its keys: {', '.join(data) or 'none'})"
         ) from None

@@ -1,7 +1,5 @@
 """Sends the requests to one API server."""
 
-from __future__ import annotations
-
 import asyncio
 import enum
 import logging
@@ -85,7 +83,7 @@ def _parse_retry_after(value: str) -> float:
     try:
         date = parsedate_tz(value)
         return mktime_tz(date) - time.time() if date else float(value)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0.0
 
 

@@ -5,8 +5,6 @@ Fields that run a program, read a local file or contact another server are refus
 must not gain access to this machine.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json
@@ -17,7 +15,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import yaml
@@ -32,7 +30,6 @@ from activities.clients.kube import plugin
 from activities.clients.kube.transport import Transport
 
 Fields = dict[str, Any]
-T = TypeVar("T")
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
@@ -243,7 +240,7 @@ def _parse_server_url(value: str) -> URL:
     raise _UnusableKubeconfig(f"server {value!r} is not an address such as https://HOST:6443")
 
 
-def _read_credential(
+def _read_credential[T](
     fields: Fields, inline: str, file: str, folder: Path, parser: Callable[[bytes | str], T]
 ) -> T | None:
     """Reads a credential that a kubeconfig can hold either itself or as a path, such as `token` and `tokenFile`.

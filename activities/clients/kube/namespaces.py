@@ -1,7 +1,5 @@
 """Reads namespaces: the uid for owner references, and the deletion state."""
 
-from __future__ import annotations
-
 import re
 
 from activities.api.kinds import NAMESPACE, Kind

@@ -1,7 +1,5 @@
 """Reads the children and claims of all planes' orders, because several planes may share one Keystone."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import aclosing
 

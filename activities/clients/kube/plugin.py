@@ -7,8 +7,6 @@ command line passes it on. Worker, watcher and `run` show it on a terminal, and 
 All clients of a process share a plugin's credentials until they expire or are rejected, so a person is asked once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

@@ -1,7 +1,5 @@
 """Reads lists in pages, and shares the reads of single objects."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine

@@ -7,8 +7,6 @@ list or a watch skips any other object, and a request for one object fails.
 The values still prove nothing.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing

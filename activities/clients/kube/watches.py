@@ -4,8 +4,6 @@ A watch needs its own connection. Opening it costs as much as three requests, wh
 It starts at a version, so the API server sends only changes, however many objects exist. Secrets arrive as metadata.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

@@ -1,7 +1,5 @@
 """One connection to OpenBao: its token, its requests and its error messages."""
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json
@@ -342,7 +340,7 @@ def _describe_token(jwt: str) -> str:
         if not isinstance(audience, str):
             audience = ", ".join(audience)
         return f" (subject {claims['sub']}, audience {audience})"
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         return ""
 
 

@@ -3,15 +3,13 @@
 hvac blocks, so sessions use a dedicated thread pool.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 from activities.api.openbao import ENGINE, TAKEN, OpenBaoAddress, ReadOnlyScript, creds_path
 from activities.clients import slots, text_files
@@ -25,8 +23,6 @@ TOKEN_FILE = Path("/var/run/secrets/kubernetes.io/serviceaccount/token")
 
 _SECONDS = 30.0
 _THREADS = 16
-
-Answer = TypeVar("Answer")
 
 
 class SessionReader(Protocol):
@@ -170,7 +166,7 @@ class Session:
         """
         return await self.run(query_role_name(owner), script, seconds)
 
-    async def _run(self, send_request: Callable[[], Answer]) -> Answer:
+    async def _run[Answer](self, send_request: Callable[[], Answer]) -> Answer:
         asking = slots.in_thread(self._pool, send_request)
         try:
             return await asyncio.shield(asking)

@@ -1,7 +1,5 @@
 """Finds OpenBao's address in a store of External Secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from activities.api.kinds import SECRET_STORE, STORE_KINDS

@@ -1,7 +1,5 @@
 """The parts of a Keystone authentication with keystoneauth1 that the worker and the CLI share."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Mapping
 from typing import Any
@@ -67,7 +65,7 @@ def is_keystone_rejection(error: exceptions.HttpError) -> bool:
         body = error.response.json()["error"] if error.response is not None else {}
         is_keystones = body["code"] == error.http_status and "title" in body
         names_credential = "application credential" in str(body["message"]).lower()
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return False
     return is_keystones and (error.http_status == 401 or (error.http_status == 404 and names_credential))
 

@@ -3,8 +3,6 @@
 No request follows a redirect or uses the catalog, so the password and the token reach only the given URLs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from datetime import datetime
@@ -82,7 +80,7 @@ def log_in(clouds_yaml: str, cloud_name: str, ca_pem: str) -> tuple[str, datetim
             if error.http_status == 401 or authentication.is_keystone_rejection(error):
                 raise CredentialRejected("Keystone rejected the admin credential") from None
             raise OpenStackError(f"Keystone at {auth_url} returned HTTP {error.http_status}") from None
-        except (exceptions.InvalidResponse, LookupError, TypeError, ValueError):
+        except exceptions.InvalidResponse, LookupError, TypeError, ValueError:
             raise OpenStackError(f"Keystone at {auth_url} returned no token") from None
 
 
@@ -102,7 +100,7 @@ def get_quotas(quotas: ProjectQuotas) -> dict[str, QuotaUsage]:
             for key, row in reported.items()
             if isinstance(row, dict)
         }
-    except (ArithmeticError, LookupError, TypeError, ValueError):
+    except ArithmeticError, LookupError, TypeError, ValueError:
         raise OpenStackError(f"{quotas.base_url} returned quotas without their usage") from None
 
 
@@ -149,7 +147,7 @@ def _parse_cloud(clouds_yaml: str, cloud_name: str) -> tuple[str, dict[str, str]
         given = {key: str(value) for key, value in cloud["auth"].items() if value not in (None, "")}
         auth = {key: given[key] for key in authentication.AUTH_FIELDS if key in given}
         auth_url = auth.pop("auth_url").rstrip("/").removesuffix("/v3")
-    except (yaml.YAMLError, AttributeError, LookupError, TypeError, ValueError):
+    except yaml.YAMLError, AttributeError, LookupError, TypeError, ValueError:
         raise OpenStackError(f"K-ORC's credential Secret has no usable cloud {cloud_name!r}") from None
     # K-ORC also accepts one domain for both the user and the project.
     for owner in authentication.lacking_domain(auth):
@@ -160,7 +158,7 @@ def _parse_cloud(clouds_yaml: str, cloud_name: str) -> tuple[str, dict[str, str]
 def _json_object(response: requests.Response) -> dict[str, Any]:
     try:
         body = response.json()
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return body if isinstance(body, dict) else {}
 

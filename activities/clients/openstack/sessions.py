@@ -9,8 +9,6 @@ at a time tries it, so the other steps set the other services' quotas without wa
 keystoneauth1 blocks, so requests use a dedicated thread pool.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Mapping

@@ -1,7 +1,5 @@
 """Generates passwords, and delivers Secrets. Decisions receive only the fingerprints of their values."""
 
-from __future__ import annotations
-
 import logging
 import re
 import secrets

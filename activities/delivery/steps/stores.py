@@ -4,8 +4,6 @@ The store and its credentials are read from the API server, because a PushSecret
 differs between versions of External Secrets, and it remains after a store is restored.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import timedelta
 

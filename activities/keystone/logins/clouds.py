@@ -1,7 +1,5 @@
 """The Secret in which a Keystone credential is delivered."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

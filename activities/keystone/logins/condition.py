@@ -1,7 +1,5 @@
 """Builds the condition of an order's application credentials."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Decides on the writes for an order's application credentials. `generations` has the rules."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from datetime import datetime

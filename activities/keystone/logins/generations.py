@@ -16,8 +16,6 @@ others imply them. That must not end a running grace period. The successor is th
 reported, and otherwise it is deleted without a delivery. The rotation follows the grace period.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

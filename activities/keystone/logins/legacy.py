@@ -3,8 +3,6 @@
 Their application credentials do not record their roles, and their `clouds.yaml` always names the internal interface.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from activities.api.decision import Write, annotate, reference_to

@@ -1,7 +1,5 @@
 """Decides on the password with which K-ORC creates and deletes a user's application credentials."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

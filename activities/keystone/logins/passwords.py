@@ -1,7 +1,5 @@
 """Decides on a user's passwords: the Secrets that contain them, and when a new one is due."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -6,8 +6,6 @@ generation looks its roles up anew. It takes over the Service imports of the liv
 the type. A second service of that type therefore does not stop a rotation.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Only Keystone can decide whether a user has a role, because roles imply others. 
 and reports the refusal. For the same reason it asks for a new one when any ordered role is removed.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from activities.api.children import ChildState, Phase, worst_unready_state, writes_of

@@ -1,7 +1,5 @@
 """Reads and writes the application credentials of an order. `logins.credentials` makes the decisions."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Carries out a lockout in Keystone. `activities.keystone.cutoffs` makes the decisions."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from activities.api.kinds import (

@@ -1,7 +1,5 @@
 """Reads and delivers what a Keystone credential needs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace

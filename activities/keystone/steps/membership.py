@@ -1,7 +1,5 @@
 """Finds the children of the user, the project and the role assignments that an order refers to."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Reads what a removal of K-ORC's children needs besides the children themselves."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Asks Keystone about an order's resources. `activities.keystone.resync` makes the decisions."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from temporalio import activity

@@ -1,7 +1,5 @@
 """Decides on the conditions of a served ControlPlane."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

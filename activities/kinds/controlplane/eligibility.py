@@ -5,8 +5,6 @@ one with CobaltCore's finalizer, and writes nothing while CobaltCore's operator 
 namespace conflict, CobaltCore's wins, and otherwise the older one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 

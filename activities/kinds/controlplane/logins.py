@@ -11,8 +11,6 @@ Each login is probed from a Secret of its own, which has the interface and the C
 two Secrets follow once the login is recorded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -136,7 +134,7 @@ def lacks_plane_url(plane: ControlPlane, document: str) -> bool:
     """True if this `clouds.yaml` has clouds, and none of them has the Keystone URL of the plane's spec."""
     try:
         entries = _mapping_at(yaml.load(document, LimitedLoader), "clouds").values()
-    except (yaml.YAMLError, ValueError):
+    except yaml.YAMLError, ValueError:
         return False
     urls = {_without_api_version(_scalar_text(_mapping_at(entry, "auth").get("auth_url"))) for entry in entries}
     return bool(urls) and _without_api_version(plane.auth_url) not in urls

@@ -1,7 +1,5 @@
 """Builds the objects of a served plane. They have CobaltCore's names and labels, so that CobaltCore can take over."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from activities.api import probed_login

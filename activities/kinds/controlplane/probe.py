@@ -1,7 +1,5 @@
 """Probes the admin credential by imports of K-ORC."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """A served ControlPlane's conditions and their reasons. `activities.keystone.korc` has those of a failed probe."""
 
-from __future__ import annotations
-
 from activities.api import controlplane, probed_login
 
 ADMIN_CREDENTIAL_READY = controlplane.ADMIN_CREDENTIAL_READY

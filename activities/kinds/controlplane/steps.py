@@ -1,7 +1,5 @@
 """The steps of a served ControlPlane."""
 
-from __future__ import annotations
-
 import logging
 import random
 import time

@@ -1,7 +1,5 @@
 """Decides on a CredentialRotation."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

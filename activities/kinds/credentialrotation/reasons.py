@@ -1,7 +1,5 @@
 """CredentialRotation's only condition and its reasons."""
 
-from __future__ import annotations
-
 READY = "Ready"
 
 TRIGGERED = "RotationTriggered"

@@ -1,7 +1,5 @@
 """CredentialRotation: one rotation of a credential that a plane or a KeystoneService has."""
 
-from __future__ import annotations
-
 from activities.api.meta import Condition, Model
 
 ADMIN = "adminApplicationCredential"

@@ -1,7 +1,5 @@
 """The step of a CredentialRotation. `decide` makes its decisions."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime

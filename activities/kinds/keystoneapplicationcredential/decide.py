@@ -1,7 +1,5 @@
 """Decides on what is specific to a KeystoneApplicationCredential."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial

@@ -3,8 +3,6 @@
 `activities.keystone.membership` has those of the references, and `activities.delivery.backup` those of the delivery.
 """
 
-from __future__ import annotations
-
 from activities.keystone import membership
 
 CREDENTIAL_READY = "CredentialReady"

@@ -1,7 +1,5 @@
 """KeystoneApplicationCredential: a login of an ordered user on an ordered project (deploy/crds/)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import ClassVar
 

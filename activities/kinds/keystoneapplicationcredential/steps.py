@@ -1,7 +1,5 @@
 """The functions of a KeystoneApplicationCredential. `activities.keystone.logins.credentials` makes their decisions."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The compensations of a KeystoneApplicationCredential."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Decides on a KeystoneCatalogEntry: its type, and then its service and endpoints."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

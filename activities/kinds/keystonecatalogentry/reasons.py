@@ -1,7 +1,5 @@
 """KeystoneCatalogEntry's condition and its reasons."""
 
-from __future__ import annotations
-
 from activities.keystone import child
 
 CATALOG_READY = "CatalogReady"

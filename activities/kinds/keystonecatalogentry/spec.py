@@ -1,7 +1,5 @@
 """KeystoneCatalogEntry: a tenant's service in the catalog, with its endpoints."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """The step of a KeystoneCatalogEntry. `activities.kinds.keystonecatalogentry.decide` makes its decisions."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from os_service_types import ServiceTypes

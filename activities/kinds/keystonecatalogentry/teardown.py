@@ -1,7 +1,5 @@
 """The compensation of a KeystoneCatalogEntry."""
 
-from __future__ import annotations
-
 from activities.api.removal import RemovalDecision
 from activities.engine.context import StepContext
 from activities.engine.steps import compensation

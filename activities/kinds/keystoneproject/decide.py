@@ -1,7 +1,5 @@
 """Decides on a KeystoneProject's condition and next writes, from its observed children."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from difflib import get_close_matches
 

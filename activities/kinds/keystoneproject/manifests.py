@@ -3,8 +3,6 @@
 A manifest is complete and deterministic, so applying it twice changes nothing.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from activities.api.child import Child

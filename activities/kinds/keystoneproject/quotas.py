@@ -10,8 +10,6 @@ A service rejects a whole request because of one key, so the record also lists t
 is sent alone, after the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """KeystoneProject's conditions and their reasons (the CRD reference lists them)."""
 
-from __future__ import annotations
-
 from activities.keystone import child
 
 PROJECT_READY = "ProjectReady"

@@ -7,8 +7,6 @@ The policy applies only to the project that the spec names. If the child has ano
 `retainProjects` in the namespace assignment overrides the policy.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from activities.api.child import Child

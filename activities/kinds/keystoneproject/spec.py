@@ -1,7 +1,5 @@
 """KeystoneProject: a new project in a ControlPlane's admin domain, or an existing one (deploy/crds/)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar
 

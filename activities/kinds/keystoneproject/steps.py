@@ -1,7 +1,5 @@
 """The steps of a KeystoneProject. `decide` makes their decisions."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import deque

@@ -1,7 +1,5 @@
 """The compensation of a KeystoneProject."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Keystone deletes a project without its resources, and cannot restore it. So an o
 a project that is in use, or whose usage stays unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta

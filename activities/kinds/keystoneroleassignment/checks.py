@@ -1,7 +1,5 @@
 """The checks that can reject a KeystoneRoleAssignment."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 

@@ -15,8 +15,6 @@ oldest counts, and the other orders release theirs. An ordered user has roles fr
 A Lease belongs to the order whose labels it has. They stay the same if the order's cluster gets another name.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from activities.api.child import Child

@@ -1,7 +1,5 @@
 """Decides on the children and condition of a KeystoneRoleAssignment that has passed the `checks`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial

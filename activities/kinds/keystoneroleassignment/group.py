@@ -6,8 +6,6 @@ differs from the ordered one in nothing but case. Two orders that reach one grou
 `group_key`.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from dataclasses import replace
 

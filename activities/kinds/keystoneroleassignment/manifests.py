@@ -1,7 +1,5 @@
 """Builds the names and manifests of a KeystoneRoleAssignment's children."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from activities.api.children import ChildManifests, default_ownership_marks

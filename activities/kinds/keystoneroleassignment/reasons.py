@@ -1,7 +1,5 @@
 """KeystoneRoleAssignment's condition and its reasons. `activities.keystone.membership` has those of the references."""
 
-from __future__ import annotations
-
 from activities.keystone import membership
 
 ASSIGNMENT_READY = membership.ASSIGNMENT_READY

@@ -1,7 +1,5 @@
 """KeystoneRoleAssignment: one role of an ordered user, or of an existing group, on a KeystoneProject."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar
 

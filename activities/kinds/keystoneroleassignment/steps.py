@@ -1,7 +1,5 @@
 """The steps of a KeystoneRoleAssignment. `decide` makes their decisions."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from temporalio.exceptions import ApplicationError

@@ -1,7 +1,5 @@
 """The compensation of a KeystoneRoleAssignment, and its cutoff."""
 
-from __future__ import annotations
-
 from activities.api.decision import Observed
 from activities.api.kinds import (
     KORC_PROJECT,

@@ -1,7 +1,5 @@
 """Decides on the conditions of the blocks `catalog` and `account`, and on the catalog."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any

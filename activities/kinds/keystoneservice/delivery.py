@@ -5,8 +5,6 @@ it into the *consumer Secret*, `<name>-credentials`, which the service reads. Al
 Content is compared byte by byte, so equal input must produce equal bytes.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Mapping, Sequence
 

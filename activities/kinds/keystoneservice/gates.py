@@ -1,7 +1,5 @@
 """Checks that a namespace may register services, and that an account is not the admin of the ControlPlane."""
 
-from __future__ import annotations
-
 from activities.api import gates
 from activities.api.controlplane import ControlPlane
 from activities.api.decision import Decision

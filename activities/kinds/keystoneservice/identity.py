@@ -8,8 +8,6 @@ A managed child with another name is removed only if the order holds the claim o
 has made it. Any other child is corrected in place. It was edited, or comes from CobaltCore, which makes no claims.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -5,8 +5,6 @@ fetch from OpenBao, and an upgrade must not cause a fetch for every order at onc
 ExternalSecret gets them with its next write, or once the order's labels or annotations are edited.
 """
 
-from __future__ import annotations
-
 from activities.api.decision import Body, Observed
 from activities.api.inherited import InheritedMetadata
 from activities.api.kinds import SECRET

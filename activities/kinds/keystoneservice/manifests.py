@@ -4,8 +4,6 @@ A manifest is complete and deterministic, so applying it twice changes nothing. 
 passwords, and `sweep` lists the declared children.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from dataclasses import dataclass, field

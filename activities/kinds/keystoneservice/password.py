@@ -1,7 +1,5 @@
 """Decides on an account's password and its rotation."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime

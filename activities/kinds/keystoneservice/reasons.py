@@ -1,7 +1,5 @@
 """KeystoneService's conditions and reasons."""
 
-from __future__ import annotations
-
 from activities.keystone import child
 
 CATALOG_READY = "CatalogReady"

@@ -1,7 +1,5 @@
 """Decides on an account's roles: one import and one RoleAssignment for each."""
 
-from __future__ import annotations
-
 from activities.api.child import Child
 from activities.api.children import ChildState, Phase
 from activities.api.decision import Body, ObjectKey, Observed, WriteOperation, write

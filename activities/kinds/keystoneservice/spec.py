@@ -3,8 +3,6 @@
 Defaults are derived on every read. The stored object keeps omitted fields empty.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The children that a KeystoneService declares, and the removal of the others."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Decides on a KeystoneUser's User, its password and its scope."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Names and manifests of a KeystoneUser's children."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """KeystoneUser's first condition and its reasons. `activities.delivery.backup` has those of the delivery."""
 
-from __future__ import annotations
-
 from activities.keystone import child, membership
 
 USER_READY = "UserReady"

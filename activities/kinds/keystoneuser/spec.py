@@ -1,7 +1,5 @@
 """KeystoneUser: a user in the admin domain of a ControlPlane, and its password (deploy/crds/)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import ClassVar
 

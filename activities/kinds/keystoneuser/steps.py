@@ -1,7 +1,5 @@
 """The steps of a KeystoneUser. `decide` makes their decisions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The compensations of a KeystoneUser."""
 
-from __future__ import annotations
-
 from activities.api.removal import RemovalDecision
 from activities.delivery.removal import BACKUPS
 from activities.delivery.secret import DELIVERED_SECRET

@@ -1,7 +1,5 @@
 """Decides on the Secret beside a MariaDBDatabase."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta

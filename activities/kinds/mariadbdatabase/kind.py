@@ -1,7 +1,5 @@
 """MariaDBDatabase: a schema on the shared MariaDB, and a credential for it that OpenBao issues."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from activities.api import gates, kinds

@@ -4,8 +4,6 @@ A manifest is complete and deterministic. That matters most for the ExternalSecr
 engine create another SQL user.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from typing import Any

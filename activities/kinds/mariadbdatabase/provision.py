@@ -1,7 +1,5 @@
 """Decides on `DatabaseReady`: whether the order may have its schema, and then on its credential."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """MariaDBDatabase's conditions and reasons."""
 
-from __future__ import annotations
-
 DATABASE_READY = "DatabaseReady"
 DELIVERY_READY = "DeliveryReady"
 

@@ -1,7 +1,5 @@
 """Decides on the removal of a MariaDBDatabase's children and schema."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """MariaDBDatabase: a schema on the MariaDB that a plane's services share, and a credential for it (deploy/crds/)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar
 

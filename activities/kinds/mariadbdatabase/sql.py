@@ -1,7 +1,5 @@
 """Builds the OpenBao roles that run SQL: they issue and revoke users, and create and drop schemas."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ ones do not wait for each other, so a controller that is down delays only its ow
 If the order does not have its child prefix, the OpenBao role and its users belong to another order, and are left alone.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress

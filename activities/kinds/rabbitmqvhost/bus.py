@@ -1,7 +1,5 @@
 """The message bus of a ControlPlane, as the decisions of a RabbitMQVhost receive it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Decides on the address and the values in the Secret beside a RabbitMQVhost."""
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 from activities.api.address import Address

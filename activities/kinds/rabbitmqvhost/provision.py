@@ -3,8 +3,6 @@
 The condition is about the live generation. It stays True while a successor is being made, unless that has failed.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from datetime import timedelta

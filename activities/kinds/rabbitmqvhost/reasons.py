@@ -1,7 +1,5 @@
 """The condition `VhostReady` and its reasons. Most reasons of `DeliveryReady` are in `activities.delivery.backup`."""
 
-from __future__ import annotations
-
 VHOST_READY = "VhostReady"
 
 NOT_DECLARED = "MessagingNotDeclared"

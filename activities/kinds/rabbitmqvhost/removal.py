@@ -8,8 +8,6 @@ stray. It gets a User for a moment, whose deletion removes it.
 A retained vhost gets the owner tag first, so that only an order of the same cluster, namespace and name can reclaim it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from activities.api.child import Child

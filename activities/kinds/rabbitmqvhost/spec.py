@@ -1,7 +1,5 @@
 """RabbitMQVhost: a vhost on the plane's message bus, and a user for it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar
 

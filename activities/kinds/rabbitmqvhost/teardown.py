@@ -1,7 +1,5 @@
 """The compensations of a RabbitMQVhost, and its cutoff."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from dataclasses import replace

@@ -6,8 +6,6 @@ chooses them. Its webhooks refuse every write while it is down, so a child is wr
 Two orders can have the same hash, so a name in the broker does not identify its owner. The vhost's owner tag does.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """Decides on the users of a vhost."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import cached_property

@@ -4,8 +4,6 @@ As with a Service, a lost node still gets new connections until two probes have 
 on another node, and by default open connections stay with a node that does not answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from deploy.local.files import write_secret

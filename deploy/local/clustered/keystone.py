@@ -1,7 +1,5 @@
 """Two Keystone processes that share a memcached, with a lockout rule and a password history."""
 
-from __future__ import annotations
-
 import getpass
 
 from deploy.local import ports

@@ -1,7 +1,5 @@
 """Three OpenBao nodes on Raft, with its default timing. The balancer also leads to the standbys, which answer reads."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -83,7 +81,7 @@ class Service(Balancer):
 def _survives_a_loss(stack: Stack) -> bool:
     try:
         state = openbao.connection(stack).client().adapter.get("/v1/sys/storage/raft/autopilot/state")
-    except (hvac.exceptions.VaultError, OSError):
+    except hvac.exceptions.VaultError, OSError:
         return False
     return bool(state["data"]["failure_tolerance"])
 

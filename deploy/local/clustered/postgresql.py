@@ -1,7 +1,5 @@
 """PostgreSQL, the database of Temporal's servers. As in production, it syncs each commit to the disk."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shlex

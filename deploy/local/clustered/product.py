@@ -1,7 +1,5 @@
 """A second worker and a second watcher. Each starts with the first, and the first keeps its ordinary name."""
 
-from __future__ import annotations
-
 from deploy.local.parts.product import Program
 
 WORKERS = ("worker", "worker-1")

@@ -1,7 +1,5 @@
 """Three RabbitMQ nodes whose queues are quorum queues by default."""
 
-from __future__ import annotations
-
 import secrets
 
 from deploy.local.clustered.balancer import CLOSE_CONNECTIONS, Balancer

@@ -3,8 +3,6 @@
 The namespace and the dynamic configuration are those of docs/how-to/temporal.md. The namespace is called `default`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from pathlib import Path

@@ -3,8 +3,6 @@
 With --once it deletes the orders and stops the stack afterward, and exits with 0 only if every check has passed.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

@@ -4,8 +4,6 @@ With the backup on, the worker delivers a credential only after External Secrets
 starts worker and watcher without the backup, and restarts them with it once the whole stack is up.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -1,7 +1,5 @@
 """Verifies the demonstration's vhost at the broker itself."""
 
-from __future__ import annotations
-
 import asyncio
 from urllib.parse import unquote, urlsplit
 

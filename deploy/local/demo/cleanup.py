@@ -1,7 +1,5 @@
 """The end of `make demo ARGS=--once`: deletes the samples, and looks for their leftovers in every system."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The orders that `make demo` places, their expected conditions, and the progress table."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Runs the real Placement on the output of `c5c3-orders new service`, as docs/tutorials/service.md does."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

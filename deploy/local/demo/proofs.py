@@ -1,7 +1,5 @@
 """Verifies the orders of `make demo` independently of the product: by Keystone's API, by logins and by SQL."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import secrets

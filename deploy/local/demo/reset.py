@@ -1,7 +1,5 @@
 """Takes back a user's changes to the samples, so that the demonstration can run again. Other orders are not touched."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from contextlib import suppress

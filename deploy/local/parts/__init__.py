@@ -3,8 +3,6 @@
 Parts are discovered from the tuple `PARTS` of each module. They are ordered by dependency, then by name.
 """
 
-from __future__ import annotations
-
 import functools
 import importlib
 import os

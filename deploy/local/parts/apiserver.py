@@ -4,8 +4,6 @@ They share one etcd under two prefixes and nothing else: each has its own author
 ServiceAccount tokens, so a token or certificate of the one means nothing to the other.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

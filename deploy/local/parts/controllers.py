@@ -4,8 +4,6 @@ One kube-controller-manager for each cluster runs these three and aggregates Clu
 small program of ours takes its place (`programs/kubernetes/controllers`).
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from deploy.local import kube, pki

@@ -4,8 +4,6 @@ They come from the very modules that the programs are built from, and else from 
 `deploy/local/crds`. They are a part of their own, because objects can be created before their controllers are built.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

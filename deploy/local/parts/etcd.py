@@ -3,8 +3,6 @@
 It runs without fsync. Data survives kill -9, but after a power cut the instance must be re-created.
 """
 
-from __future__ import annotations
-
 from deploy.local.kube import answers
 from deploy.local.part import Part, Process, Stack, external
 from deploy.local.provide import programs

@@ -4,8 +4,6 @@ Its login is the one that docs/how-to/planes.md recommends: an unrestricted appl
 It becomes Ready once worker and watcher run. They also serve the namespace `my-cloud`, for docs/tutorials/platform.md.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

@@ -4,8 +4,6 @@ The database itself is queried to decide whether it needs initialising, so no ma
 names ignoring case and accents, like a production Keystone on MySQL.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

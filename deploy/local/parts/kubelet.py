@@ -1,7 +1,5 @@
 """Provides the command `in-pod`, with Placement and a port for it. `standins/kubelet.py` describes the command."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from pathlib import Path

@@ -3,8 +3,6 @@
 It runs as the calling user. Root's password is set by an init file, before the first connection can be made.
 """
 
-from __future__ import annotations
-
 import asyncio
 import getpass
 import shlex
@@ -59,7 +57,7 @@ def answers(stack: Stack, port: int) -> bool:
     """True if root can log in. The init file has run by then. Blocking."""
     try:
         connect(stack, timeout=1, port=port).close()
-    except (pymysql.MySQLError, OSError):
+    except pymysql.MySQLError, OSError:
         return False
     return True
 

@@ -4,8 +4,6 @@ Its authority is a file of the instance, so it starts without cert-manager; late
 The key that unseals it lies in the instance's folder (mode 0600): good for one machine, never for production.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import importlib.util
@@ -138,7 +136,7 @@ class Server(Part):
             return True
         try:
             await ask(stack, "GET", "seal-status", node=self.name)
-        except (aiohttp.ClientError, TimeoutError, PartError):
+        except aiohttp.ClientError, TimeoutError, PartError:
             return False
         return True
 

@@ -4,8 +4,6 @@ The manifests are those of production (`deploy/crds`, `deploy/rbac`). The login 
 while valid, because a new token makes the watcher reconnect to the target cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from pathlib import Path

@@ -4,8 +4,6 @@ Each is the real program under a user of its own. K-ORC has exactly the rights i
 theirs only as Helm templates and are cluster-admin here. A K-ORC from C5C3_STACK_KORC has all rights too.
 """
 
-from __future__ import annotations
-
 from deploy.local import kube
 from deploy.local.kube import answers
 from deploy.local.part import Part, Process, Stack

@@ -4,8 +4,6 @@ The bootstrap stands in for the plane's operator. It writes the objects that a p
 orders wait for. Correct conditions are not rewritten, so `up` changes nothing on a running stack.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import datetime

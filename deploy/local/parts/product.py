@@ -3,8 +3,6 @@
 The demonstration and the tests start them explicitly. A plain `up` does not.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -4,8 +4,6 @@ The bootstrap stands in for RabbitMQ's cluster operator. It writes the RabbitmqC
 Secret. An annotation gives the topology operator the management address, so no pod and no Service is needed.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 import secrets

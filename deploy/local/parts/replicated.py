@@ -3,8 +3,6 @@
 Settings, certificate names and the steps of the switchover follow mariadb-operator 26.6.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

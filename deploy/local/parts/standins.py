@@ -3,8 +3,6 @@
 They are apart from the parts they stand in for, so that a cluster that has the real controller leaves just them out.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import sys

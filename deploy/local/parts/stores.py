@@ -3,8 +3,6 @@
 In production a plane's operators create these. Project orders need none of them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from typing import Any

@@ -4,8 +4,6 @@ The dev server of Temporal's own CLI. With the pragmas below its SQLite is five 
 process loses nothing, a power cut may.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from deploy.local.kube import answers

@@ -3,8 +3,6 @@
 Unpacking is atomic: the folder is renamed into place when it is complete.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -3,8 +3,6 @@
 An instance remembers it, because the pinned CRDs would drop fields from the objects that it has stored.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import os

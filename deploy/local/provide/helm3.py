@@ -1,7 +1,5 @@
 """Provides Helm 3 from conda-forge, for the tests of that version. The other tests use Helm 4, from `programs`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from deploy.local.provide.published import Published, require

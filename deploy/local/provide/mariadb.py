@@ -1,7 +1,5 @@
 """Provides MariaDB's server and clients: the machine's own, or else Debian's packages, unpacked without root."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from dataclasses import dataclass, field

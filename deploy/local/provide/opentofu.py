@@ -1,7 +1,5 @@
 """Provides OpenTofu and its Kubernetes provider from conda-forge, for the test of the manual's Terraform recipe."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from deploy.local.provide.published import Published, require

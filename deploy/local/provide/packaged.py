@@ -1,7 +1,5 @@
 """Provides the servers that only a clustered stack needs: the machine's own, or else Debian's, unpacked."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import dataclass
 from pathlib import Path

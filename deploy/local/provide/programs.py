@@ -9,8 +9,6 @@ the first one late. The next program's source is downloaded meanwhile. The opera
 so their common packages are compiled once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import hashlib

@@ -4,8 +4,6 @@ Packages are pinned by version and build, and programs by hash. Each program is 
 are kept until then, so an interrupted run can resume.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import platform

@@ -3,8 +3,6 @@
 A conda prefix contains its own path, so it is created where it stays, and a marker shows that it is whole.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import shutil

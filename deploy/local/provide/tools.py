@@ -4,8 +4,6 @@ The packages on PyPI are third parties' copies, so they come last, even if their
 keeps its choice as a link in its folder `bin`, because an older Temporal may not read the database of a newer one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import importlib.metadata
@@ -196,7 +194,7 @@ def _version(name: str, program: Path) -> Version:
             timeout=30,
             check=True,
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return 0, 0
     found = re.search(tool.pattern, done.stdout.decode(errors="replace"))
     return (int(found[1]), int(found[2])) if found else (0, 0)

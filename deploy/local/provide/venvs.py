@@ -1,7 +1,5 @@
 """The virtual environments of Python programs that have a lock file of their own in this folder."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import shutil

@@ -3,8 +3,6 @@
 Its error messages match K-ORC's, because the product classifies them by text.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import ssl
@@ -79,7 +77,7 @@ class Cloud:
         """Lists a collection. A failed list is empty, because K-ORC ignores list errors."""
         try:
             text = await self.request("GET", f"/{collection}?{urlencode(filters)}", 200)
-        except (Unusable, Unreachable, Unauthorized, Refused):
+        except Unusable, Unreachable, Unauthorized, Refused:
             return []
         return list(json.loads(text)[collection])
 

@@ -6,8 +6,6 @@ is added only once the schema exists. Each MariaDB gets a healthy StatefulSet an
 replica by lowering the StatefulSet's `status.readyReplicas`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

@@ -5,8 +5,6 @@ and each mounted Secret is written to its `mountPath`. The Service of the MariaD
 because there is no cluster DNS. Placement's virtual environment stands in for the image.
 """
 
-from __future__ import annotations
-
 import argparse
 import base64
 import functools

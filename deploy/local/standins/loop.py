@@ -4,8 +4,6 @@ kopf is used only to watch (`on.event`). Its stateful handlers would add annotat
 controllers do not write.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -3,8 +3,6 @@
 Arguments: the port to listen on, and the file that has the port of the server behind the Service.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from contextlib import closing, suppress

@@ -17,8 +17,6 @@ It differs from K-ORC's commit c22784ca in these points:
 - An Available dependency also wakes them when its id changes.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import datetime

@@ -4,8 +4,6 @@ K-ORC makes application credentials with a login that names the Service, and the
 Arguments: the port to listen on, and Keystone's port. SSL_CERT_FILE names Keystone's authority.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import closing, suppress
 from http.client import HTTPSConnection

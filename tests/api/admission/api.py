@@ -3,8 +3,6 @@
 The corpus needs two things that ordinary clients hide: a refusal's Status and the Table that `kubectl get` prints.
 """
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json
@@ -99,7 +97,7 @@ class Api:
                 connection.request(method, target, payload, headers)
                 response = connection.getresponse()
                 return Answer(response.status, json.loads(response.read() or b"{}"), response.getheader("Warning", ""))
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 # The server closed an idle connection. Retry once.
                 self.close()
                 if attempt == 2:

@@ -1,7 +1,5 @@
 """The API server for the corpus, with our definitions installed, and a namespace."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator
 

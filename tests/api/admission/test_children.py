@@ -1,7 +1,5 @@
 """A registration's children as the real definitions take them: strictly, with nothing dropped."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What `kubectl get` shows of each kind: the API server's own Table, against the columns of CobaltCore."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from unittest.mock import ANY

@@ -1,7 +1,5 @@
 """Every admission rule on a real API server: refusals, their messages, and admitted values."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The admission policy that denies the deletion of an order with the annotation `c5c3.io/deletion-protection`."""
 
-from __future__ import annotations
-
 import time
 import uuid
 

@@ -1,7 +1,5 @@
 """The manifests in deploy/ on a real API server: they grant exactly these rights, and samples are admitted."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

@@ -1,7 +1,5 @@
 """The admission policy that warns when a deleted order loses its finalizer, and the binding that denies it."""
 
-from __future__ import annotations
-
 import time
 import uuid
 

@@ -1,7 +1,5 @@
 """The admission policy that warns when an order becomes a Helm or Argo CD hook."""
 
-from __future__ import annotations
-
 import uuid
 
 import pytest

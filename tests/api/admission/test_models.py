@@ -1,7 +1,5 @@
 """The worker's models and the CRDs on a real API server accept and reject the same specs."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.declaration import OrderKind

@@ -1,7 +1,5 @@
 """An overlong name is refused, but an object that predates the rule can still be deleted."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

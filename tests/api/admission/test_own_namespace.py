@@ -1,7 +1,5 @@
 """A policy freezes a KeystoneService's effective plane namespace, because schema rules cannot read the namespace."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.api.admission.api import Api, Object, plural_path

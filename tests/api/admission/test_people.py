@@ -1,7 +1,5 @@
 """People's rights on real API servers, after Kubernetes' controller has aggregated deploy/rbac/people.yaml."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """The API server rejects an unknown key in the parts of a ControlPlane that grant access, unless it is stored."""
 
-from __future__ import annotations
-
 import time
 import uuid
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """An order that was stored before a limit existed can still be updated and deleted."""
 
-from __future__ import annotations
-
 import copy
 import uuid
 

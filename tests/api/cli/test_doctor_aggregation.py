@@ -1,7 +1,5 @@
 """The doctor's warning of a ClusterRole that lets tenants write K-ORC's objects, on a real API server."""
 
-from __future__ import annotations
-
 from activities.api.kinds import KORC_GROUP
 from tests.support.world import World
 from worker.cli.doctor import permissions

@@ -1,7 +1,5 @@
 """The doctor's version checks on real API servers and Temporal."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 
 from activities.clients.kube.cluster import Object

@@ -1,7 +1,5 @@
 """`plane assign`, `plane unassign` and the doctor's checks of planes, on a real API server."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 import pytest

@@ -1,7 +1,5 @@
 """The commands that annotate an order, on real API servers. The tests write the status in a worker's place."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """`doctor` and `explain` read pods from a real API server. The test writes the status that a kubelet would write."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from activities.api.kinds import KEYSTONE_USER, POD

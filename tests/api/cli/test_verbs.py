@@ -1,7 +1,5 @@
 """The commands in this process, on real API servers and Temporal, with no worker or watcher."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

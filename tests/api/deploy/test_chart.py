@@ -1,7 +1,5 @@
 """Parts of the charts on a real API server, without installing them."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import os

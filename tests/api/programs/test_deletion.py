@@ -1,7 +1,5 @@
 """An order can be deleted even if its plane is not ready or just deleted, or its namespace is terminating."""
 
-from __future__ import annotations
-
 from activities.api import poll_intervals
 from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT
 from activities.kinds.keystoneproject import reasons

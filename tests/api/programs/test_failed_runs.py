@@ -1,7 +1,5 @@
 """A run that cannot be replayed fails, and a new run starts automatically."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

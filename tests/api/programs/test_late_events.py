@@ -1,7 +1,5 @@
 """A late event of a released order restores no finalizer or child, and leaves no run open."""
 
-from __future__ import annotations
-
 from activities.api.kinds import KEYSTONE_PROJECT
 from activities.api.order import CHANGED
 from activities.api.payloads import LifecycleState

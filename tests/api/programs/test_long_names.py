@@ -1,7 +1,5 @@
 """An order whose name fits no label reports a reason, has no hot loop or child, and can be deleted."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.kinds import KEYSTONE_PROJECT

@@ -1,7 +1,5 @@
 """A crash between creating and recording, or a lost response, leaves no duplicates and no error."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.order import OrderRef

@@ -1,7 +1,5 @@
 """Orders survive any text from K-ORC or users, despite the limits of Temporal and the API server."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.kinds.keystoneproject import reasons

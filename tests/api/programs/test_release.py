@@ -1,7 +1,5 @@
 """Releasing an order removes only our finalizer, even with concurrent writers."""
 
-from __future__ import annotations
-
 import pytest
 from temporalio.exceptions import ApplicationError
 

@@ -1,7 +1,5 @@
 """Orders served by the real watcher and the real worker on real API servers, with a fake K-ORC."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT

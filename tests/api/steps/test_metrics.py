@@ -1,7 +1,5 @@
 """Which outcomes of a real step count as errors."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

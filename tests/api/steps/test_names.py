@@ -3,8 +3,6 @@
 Our admission rules refuse such names, but an older or foreign definition may accept them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Removing an optional field removes its values from every object, although the live object is then a superset."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 
 import pytest

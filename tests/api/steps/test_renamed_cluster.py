@@ -1,7 +1,5 @@
 """The manual's rename of a target cluster, and the evidence that a real API server gives for two registrations."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

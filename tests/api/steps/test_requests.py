@@ -1,7 +1,5 @@
 """An order makes no needless request, by the API server's audit log. `unit/stories/test_requests.py` counts them."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.kinds.keystoneproject import reasons

@@ -1,7 +1,5 @@
 """What the three kinds have in common: gates, takeover, ownership, metrics, holds and teardown."""
 
-from __future__ import annotations
-
 import pytest
 from temporalio.exceptions import ApplicationError
 

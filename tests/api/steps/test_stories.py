@@ -1,7 +1,5 @@
 """The stories on a real API server, which adds schemas, admission, rights and the real garbage collector."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support import clock

@@ -1,7 +1,5 @@
 """The orders that the real watcher signals."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """A rollout for each test, against the API servers of the tests and a Temporal of their own."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Encrypted histories contain no plaintext, and adding or removing a key loses no order."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

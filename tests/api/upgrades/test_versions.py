@@ -1,7 +1,5 @@
 """Worker deployment versioning: a new current version takes over orders in any state."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

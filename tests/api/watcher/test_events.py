@@ -1,7 +1,5 @@
 """Which events signal which orders, on real API servers with exactly the operator's rights."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`python -m watcher` as a process: it reports errors in one sentence and waits for unavailable services."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import AsyncIterator, Callable

@@ -1,7 +1,5 @@
 """Which objects signal which KeystoneServices, on real API servers with the operator's rights."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

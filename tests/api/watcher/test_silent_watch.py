@@ -1,7 +1,5 @@
 """An open but silent watch on a real API server is replaced. tests/unit/watcher/test_stream.py proves when."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

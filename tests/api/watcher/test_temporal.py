@@ -1,7 +1,5 @@
 """The active replica between a real API server and a real Temporal: nothing is lost while either is away."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from collections.abc import AsyncIterator

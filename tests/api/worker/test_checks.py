@@ -1,7 +1,5 @@
 """The worker's startup checks on real API servers. Each failure is one sentence with a remedy."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

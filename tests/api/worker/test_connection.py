@@ -1,7 +1,5 @@
 """Worker and watcher follow credentials for Temporal that are rotated on disk."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`python -m worker` as a process: how it starts, refuses to, is ready, and stops."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import time

@@ -1,7 +1,5 @@
 """A collector receives one trace per reconciliation: the watcher's signal, the worker's steps, their requests."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """The audits read the logs that other phases have left."""
 
-from __future__ import annotations
-
 import pytest
 
 from deploy.local import stack

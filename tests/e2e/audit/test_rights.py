@@ -4,8 +4,6 @@ Every granted right is used, every used right is granted, and every refusal was 
 uses all rights, so `make test-rest` runs this last, on the logs that its phases have left.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

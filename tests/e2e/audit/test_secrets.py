@@ -3,8 +3,6 @@
 A finding fails the last test of its session. This audit keeps a repetition of that test from hiding it.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.stack.leaks import FINDINGS

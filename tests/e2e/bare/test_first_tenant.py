@@ -4,8 +4,6 @@
 Temporal, and gives the product only the chart's rights.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Two minutes of `make chaos`, and the proof that its auditor can fail."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -1,7 +1,5 @@
 """The end of a database's access if a system refuses, if an event holds the schema, or after a restore."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A database's credential is replaced after a revocation and on request."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """Follows "Move an existing database into an order" in docs/how-to/databases-and-vhosts.md."""
 
-from __future__ import annotations
-
 import re
 import secrets
 

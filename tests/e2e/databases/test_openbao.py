@@ -1,7 +1,5 @@
 """Our client against a real OpenBao: each call, and the limits of the operator's policy."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import time

@@ -1,7 +1,5 @@
 """An ordered database on the whole real stack: schema, credential, privileges, refresh, repair and moves."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pymysql

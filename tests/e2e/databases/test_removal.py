@@ -1,7 +1,5 @@
 """Database deletion: policies, revocations and holds."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

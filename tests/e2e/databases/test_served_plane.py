@@ -1,7 +1,5 @@
 """A plane without a Keystone, which the product serves."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

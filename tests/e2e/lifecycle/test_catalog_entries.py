@@ -1,7 +1,5 @@
 """A catalog entry, and a requested rotation, from creation to deletion."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The command line lists and explains orders that are Ready, wait, are refused and are being deleted."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.stack.scene import Scene, place_of

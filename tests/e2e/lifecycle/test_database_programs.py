@@ -1,7 +1,5 @@
 """A database under a real program: its connections, its views, triggers, procedures and events, and its restore."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """A database on either cluster: schema, credential, refresh, a foreign schema, and the order of its removal."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

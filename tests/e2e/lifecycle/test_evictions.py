@@ -1,7 +1,5 @@
 """The worker evicts pods through a real API server. The tests play the kubelet and the workloads' controllers."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta

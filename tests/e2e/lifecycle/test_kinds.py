@@ -1,7 +1,5 @@
 """Every kind has a life cycle in this folder, on each cluster where it lives."""
 
-from __future__ import annotations
-
 from tests.e2e.lifecycle import (
     test_catalog_entries,
     test_databases,

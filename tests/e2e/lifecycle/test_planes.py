@@ -1,7 +1,5 @@
 """A plane that the product serves, from `plane init` through a changed password and its own replacement."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

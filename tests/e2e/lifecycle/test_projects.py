@@ -1,7 +1,5 @@
 """A project order from creation to deletion, on the management and the target cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import unicodedata
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A team that a GitOps tool applies again during its deletion, and a team whose Secret is in use at its deletion."""
 
-from __future__ import annotations
-
 import pytest
 
 from deploy.local import kube

@@ -1,7 +1,5 @@
 """A KeystoneService from creation through login and rotation to deletion, in the plane's namespace and in another."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Callable, Iterable

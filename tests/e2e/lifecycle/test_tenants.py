@@ -1,7 +1,5 @@
 """A tenant's user, project, role assignment and application credential, from creation to deletion."""
 
-from __future__ import annotations
-
 import pytest
 
 from deploy.local import kube

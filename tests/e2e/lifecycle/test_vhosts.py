@@ -1,7 +1,5 @@
 """A vhost on the real broker, through the real topology operator."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The audit where it affects a whole stack: `--resync` reaches every order with a finding, and lists are cut."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

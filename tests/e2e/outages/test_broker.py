@@ -1,7 +1,5 @@
 """Vhosts while the broker, the topology operator or OpenBao is away."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Follows the manual after an import of RabbitMQ's definitions, and runs the doctor on a broker that lacks nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

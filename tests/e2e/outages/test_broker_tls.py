@@ -1,7 +1,5 @@
 """The layouts of a RabbitmqCluster with TLS, on the real broker, with oslo.messaging as the consumer."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 

@@ -1,7 +1,5 @@
 """A catalog entry that Keystone refuses."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.stack.entries import endpoints

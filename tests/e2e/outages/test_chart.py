@@ -1,7 +1,5 @@
 """The charts on real API servers: orders are served under them, through upgrades, and are not left behind."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from collections.abc import AsyncIterator, Callable

@@ -3,8 +3,6 @@
 The intruder administers the stack's target cluster, which was registered first. The other cluster is the test's own.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest
@@ -128,7 +126,7 @@ async def test_copies_of_the_orders_of_a_deregistered_cluster_take_nothing_over(
             await order.resync()
             await order.quiet()
 
-        await asyncio.gather(*map(copy, copies, originals))
+        await asyncio.gather(*map(copy, copies, originals, strict=True))
         for order, original in zip(copies, originals, strict=True):
             values = await delivered_to(order)
             # A vhost's name follows from the cluster's name, so the copy may get a vhost of its own.

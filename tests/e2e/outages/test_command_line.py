@@ -3,8 +3,6 @@
 Each fault is real, must be reported on its own line with a remedy, and is undone afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """Something changes between two compensations of a teardown. There is one order for each such point."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """kill -9 of the worker at many points, and of the watcher, Temporal and the API servers."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """After a service changes its credential type, the previous credential ends in Keystone, also across releases."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

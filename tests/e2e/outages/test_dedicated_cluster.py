@@ -1,7 +1,5 @@
 """Follows the page on a dedicated management cluster, with both charts installed."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """A tenant's protected orders against kubectl, Helm and the garbage collector, and against its offboarding."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from dataclasses import dataclass

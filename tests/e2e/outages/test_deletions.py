@@ -1,7 +1,5 @@
 """The procedures of docs/how-to/deletions.md and of the runbook, beside a second tenant."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """Faults that cause no event, so that only the watcher's periodic resync or its signal for an overdue date helps."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from contextlib import closing, suppress

@@ -3,8 +3,6 @@
 A scenario asserts nothing itself. A difference is a fault of `tests/support/fakes`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 

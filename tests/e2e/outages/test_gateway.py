@@ -1,7 +1,5 @@
 """Deletions and `revoke` while a gateway answers in Keystone's place, and K-ORC has a token."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

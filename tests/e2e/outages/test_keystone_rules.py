@@ -1,7 +1,5 @@
 """Rotations in a Keystone that locks users out, lets passwords expire and limits application credentials."""
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64decode
 from datetime import datetime, timedelta

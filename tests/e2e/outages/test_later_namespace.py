@@ -1,7 +1,5 @@
 """A namespace is deleted, and another of the same name orders the same things."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The programs log an outage in a few sentences, without stack traces."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Databases while MariaDB is down."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """K-ORC releases an assignment without revoking it, and an import that the search for the grant needs is deleted."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from functools import partial
 

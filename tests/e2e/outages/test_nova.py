@@ -1,7 +1,5 @@
 """The scripts that map Nova's cells, with TLS to MariaDB and RabbitMQ, and with a database that rejects writes."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """Follows the pages on offboarding and previews with the real Nova, Cinder and Neutron, and retains projects."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import asynccontextmanager

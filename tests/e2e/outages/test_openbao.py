@@ -1,7 +1,5 @@
 """Databases while OpenBao is sealed or refuses the worker, and while the worker restarts."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

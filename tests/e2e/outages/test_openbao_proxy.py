@@ -1,7 +1,5 @@
 """What an order and the doctor report about a sealed OpenBao behind a real HAProxy, which then has no backend."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Restores a snapshot of OpenBao, and follows the steps in docs/how-to/restore.md."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from functools import partial

@@ -1,7 +1,5 @@
 """The access of an order ends by itself after its finalizer was removed, and never during a documented procedure."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -1,7 +1,5 @@
 """A Keystone that locks a user out for a while, just when the user's application credential has to be replaced."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime
 

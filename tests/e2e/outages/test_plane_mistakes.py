@@ -1,7 +1,5 @@
 """A misspelled key in a ControlPlane is rejected, and one that an earlier release has stored harms no other order."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """The procedures of docs/how-to/planes.md that change a ControlPlane's credential, URL and CA while it has a tenant."""
 
-from __future__ import annotations
-
 import shutil
 from contextlib import asynccontextmanager
 from copy import deepcopy

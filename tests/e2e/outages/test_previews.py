@@ -1,7 +1,5 @@
 """Follows the page on preview environments, which assigns a prefix on the stack's ControlPlane."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """`plane assign --project` with the names that a real Keystone allows."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Quotas of single and existing projects in the real Nova, Cinder and Neutron, also across releases."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Without a `deletionPolicy`, a project is retained if the real Nova, Cinder or Neutron has something in it."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -4,8 +4,6 @@ All tests share one scene. Orders become Ready, then K-ORC stops and OpenBao is 
 deleted and one fails.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator

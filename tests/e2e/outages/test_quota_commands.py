@@ -1,7 +1,5 @@
 """`plane assign --quota` with the real catalog. It adds services of reserved types, so it needs the stack to itself."""
 
-from __future__ import annotations
-
 import shlex
 from contextlib import AsyncExitStack
 

@@ -3,8 +3,6 @@
 Each test has its own ControlPlane, which assigns team-a and has a Ready team there.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import asynccontextmanager

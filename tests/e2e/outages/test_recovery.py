@@ -1,7 +1,5 @@
 """Orders recover from a long outage of Keystone, and from the deletion of their secret store. `-s` prints the times."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Databases on a primary with a replica, and on Galera: a switchover, a lost server, and connections to each server."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The hardest restores: from backups without status that are older than a change. tests/prove has the others."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.stack.restore import restore_and_delete

@@ -1,7 +1,5 @@
 """The procedures "Retire a cluster" of docs/how-to/target-clusters.md, beside a tenant with the same namespace."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """What happens to application credentials when a role is removed from their user, or deleted in Keystone."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """`c5c3-orders revoke` for a tenant with every kind. It locks team-a out, which other tests use."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """Rotations while OpenBao, External Secrets, K-ORC or the worker is down."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Two tenants whose orders have the same child prefix, on the whole stack."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """`spec.secret.labels` and `spec.secret.annotations`, with an admission policy and a replicator."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

@@ -1,7 +1,5 @@
 """`c5c3-orders selftest` with only the role `edit`, on a sound installation and on broken ones."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

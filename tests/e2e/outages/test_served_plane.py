@@ -1,7 +1,5 @@
 """What the real K-ORC does with a served plane's probe: its cache of clients, and its words for a gateway's answers."""
 
-from __future__ import annotations
-
 import pytest
 
 from deploy.local import kube

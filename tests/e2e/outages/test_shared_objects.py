@@ -1,7 +1,5 @@
 """Orders while the stack's plane, a definition or the registration of the target cluster is edited."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import AsyncIterator, Callable

@@ -1,7 +1,5 @@
 """Faults that no order reports raise an alert in a real Prometheus and fail the doctor, until they are repaired."""
 
-from __future__ import annotations
-
 import os
 import signal
 from contextlib import asynccontextmanager, contextmanager

@@ -1,7 +1,5 @@
 """Every kind is created, rotated and deleted while each request is slow. The databases are on Galera."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

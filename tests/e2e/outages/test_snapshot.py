@@ -1,7 +1,5 @@
 """A snapshot of etcd from before a leak is restored, by the steps of docs/how-to/restore.md."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import time

@@ -3,8 +3,6 @@
 After each test, the credentials of team-b must still work on both ControlPlanes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

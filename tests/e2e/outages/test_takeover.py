@@ -1,7 +1,5 @@
 """An order that CobaltCore served is carried on as it is."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

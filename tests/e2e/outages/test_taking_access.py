@@ -1,7 +1,5 @@
 """Runs docs/how-to/take-access-away.md, and asks Keystone for the result of each step."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests import ROOT

@@ -1,7 +1,5 @@
 """Deletes namespaces on a target cluster whose chart grants access to single namespaces, beside a second tenant."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """The teardowns of a team's orders overlap, and an outage at any point of them leaves no access behind."""
 
-from __future__ import annotations
-
 import asyncio
 
 import psutil

@@ -1,7 +1,5 @@
 """What a tenant writes into its orders defeats neither `revoke` nor the platform's rules, and harms no other tenant."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Installs the roles of External Secrets' real chart, with its default values and then as the manual says."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

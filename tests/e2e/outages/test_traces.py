@@ -1,7 +1,5 @@
 """The traces that worker and watcher send to a collector."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -4,8 +4,6 @@ A real latch needs a K-ORC with a cached token. It treats list errors as "nothin
 as free. The create then fails without an HTTP status, which K-ORC treats as a misconfiguration.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

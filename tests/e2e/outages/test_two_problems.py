@@ -1,7 +1,5 @@
 """A second problem neither hides the first one, nor turns it into a loss."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

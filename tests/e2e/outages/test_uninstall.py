@@ -1,7 +1,5 @@
 """The uninstall of docs/how-to/uninstall.md that keeps the tenants' resources, with Helm and orders of every kind."""
 
-from __future__ import annotations
-
 import pytest
 
 from deploy.local import kube

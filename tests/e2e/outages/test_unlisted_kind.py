@@ -1,7 +1,5 @@
 """A kind of children whose conversion webhook fails affects only the orders that have such children."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The administrator of a target cluster, whose CRDs have no rules, reaches nothing but its own orders."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time

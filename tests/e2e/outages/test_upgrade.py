@@ -1,7 +1,5 @@
 """From the previous release to this checkout, back as Helm does it, and forward again."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.upgrades.installing import CHECKOUT, PREVIOUS

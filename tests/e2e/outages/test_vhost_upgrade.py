@@ -1,7 +1,5 @@
 """Vhosts from 0.7.0, which has neither owner tags nor `managementAccess`, through upgrades and a rollback."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

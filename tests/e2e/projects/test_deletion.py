@@ -1,7 +1,5 @@
 """Deletion on real parts: what holds it, in which order children go, and what it never touches."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Callable

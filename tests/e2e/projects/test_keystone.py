@@ -1,7 +1,5 @@
 """Projects in the Keystone of an External plane, and Keystone's comparison of names."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

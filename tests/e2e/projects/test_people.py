@@ -1,7 +1,5 @@
 """User-facing features: typeable ids, resync from every client, and lists by reason."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -1,7 +1,5 @@
 """A retained project on the real K-ORC, which makes a project match the child's whole spec after any write."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """A catalog entry beside other people's services, with the real K-ORC and Keystone."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Changes to a KeystoneService's spec, allow-list, roles and plane, and holds on its deletion."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Existing Keystone resources are untouched unless the order adopts them. The plane's admin is never adopted."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import AsyncIterator, Callable

@@ -1,7 +1,5 @@
 """Endpoints that Keystone's administrator has added to an ordered service, or has disabled."""
 
-from __future__ import annotations
-
 import pytest
 
 from deploy.local import kube

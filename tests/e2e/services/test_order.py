@@ -1,7 +1,5 @@
 """KeystoneServices with special names, labels and owners, and the requests and events that one costs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """KeystoneServices whose store or External Keystone fails, or whose children K-ORC has given up on."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Passwords that change, delivery that is disturbed, and the command line by which people ask for both."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The effect of the statements on schemas, users and connections of a real MariaDB, through a real OpenBao."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

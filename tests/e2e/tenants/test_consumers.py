@@ -1,7 +1,5 @@
 """Real consumers read the delivered Secrets, with names that need quoting."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -1,7 +1,5 @@
 """Application credentials in Keystone: their rights, their overlap and their expiry, also for a KeystoneService."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """A rotation leaves a disabled user disabled. The real K-ORC writes an import's id before its `enabled`."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.support.stack.services import with_account

@@ -1,7 +1,5 @@
 """K-ORC's list of role assignments also matches an inherited grant, which gives no access to the project itself."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """A tenant with only the role `edit` and no Temporal ends leaked credentials, and the real systems refuse them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """A new order meets the children that an order of its name has left, because its finalizer was removed."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.openbao import tenant_store

@@ -1,7 +1,5 @@
 """Revocations on a plane whose admin is a restricted application credential, which may delete no other credential."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

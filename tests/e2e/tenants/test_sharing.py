@@ -1,7 +1,5 @@
 """Two orders for one project or role: on two planes with one Keystone, and after an order's rename."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """A team's orders wait for each other without a report, unless one of them cannot be served."""
 
-from __future__ import annotations
-
 import pytest
 
 from deploy.local import kube

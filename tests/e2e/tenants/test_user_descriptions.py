@@ -1,7 +1,5 @@
 """A rotation keeps a user's description, although the real K-ORC erases one that its spec lacks."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.support.stack.services import with_account

@@ -1,7 +1,5 @@
 """Users that Keystone has already, or that the plane reserves."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.stack.tenants import Tenants

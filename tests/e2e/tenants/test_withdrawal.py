@@ -1,7 +1,5 @@
 """Roles that come and go while a credential lives, and others that depend on what an order deletes."""
 
-from __future__ import annotations
-
 import pytest
 
 from deploy.local import kube

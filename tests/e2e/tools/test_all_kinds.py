@@ -1,7 +1,5 @@
 """All kinds as a GitOps tool applies and deletes them: together, and in no particular order."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Runs the manual's recipes for application teams, with the real Celery and Django."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

@@ -1,7 +1,5 @@
 """`c5c3-orders audit` after changes by hand in the real Keystone and OpenBao."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """`c5c3-orders audit` reports outdated database connections in the real OpenBao, and its command updates them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """The command line over orders that are Ready, wait, are refused and are being deleted, on the whole real stack."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """`c5c3-orders credentials` for each way in which a Secret is delivered."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 
 import pytest

@@ -3,8 +3,6 @@
 The stack has no kubelet. `in-pod` runs the migration Job's command, and Helm never sees that Job finish.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

@@ -9,8 +9,6 @@ To exclude an `sh` block, give the reason above it (`<!-- not run: … -->`). To
 tests/e2e/outages/test_taking_access.py runs it. test_placement.py runs the services' tutorial.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

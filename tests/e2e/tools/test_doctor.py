@@ -1,7 +1,5 @@
 """`doctor` on a healthy stack: as different users, and with a wrong address or namespace for Temporal."""
 
-from __future__ import annotations
-
 import time
 from datetime import timedelta
 

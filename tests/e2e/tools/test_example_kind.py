@@ -1,7 +1,5 @@
 """A kind that the product does not know is served by its declaration alone, on the real stack."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -1,7 +1,5 @@
 """Argo CD's health check of docs/how-to/install-from-git.md, against the statuses that the product writes."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 

@@ -1,7 +1,5 @@
 """The worker's log of an order has one line per effect and nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

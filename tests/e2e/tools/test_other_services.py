@@ -1,7 +1,5 @@
 """Glance, and Placement with a password, configured by `new service` and the delivered Secrets."""
 
-from __future__ import annotations
-
 import os
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """The real Placement and oslo.messaging, configured by `new service --env` and the delivered Secrets alone."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

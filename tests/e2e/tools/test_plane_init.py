@@ -1,7 +1,5 @@
 """`plane init` with the real Keystone: admin files as people have them give a plane, or a sentence with the cause."""
 
-from __future__ import annotations
-
 import shlex
 from base64 import b64decode
 from pathlib import Path

@@ -4,8 +4,6 @@ The tenant stores something in each service. The tests then run three times: wit
 each of two rounds of `rotate --now` for every order and a restart. The later rounds need the first one.
 """
 
-from __future__ import annotations
-
 import shlex
 from contextlib import AsyncExitStack
 from pathlib import Path

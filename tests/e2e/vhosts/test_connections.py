@@ -1,7 +1,5 @@
 """What becomes of open AMQP connections when access ends. `outages/test_revoke.py` covers `revoke`."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

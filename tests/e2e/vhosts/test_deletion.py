@@ -1,7 +1,5 @@
 """What the deletion of a vhost removes, and what it leaves alone."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """`spec.managementAccess` on the real broker. `outages/test_revoke.py` covers `revoke`."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

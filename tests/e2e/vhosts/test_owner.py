@@ -1,7 +1,5 @@
 """A vhost stays with its order on the real broker, even if another order has the same hash."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.order import OrderRef

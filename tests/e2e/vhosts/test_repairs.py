@@ -1,7 +1,5 @@
 """What is lost or edited around a vhost, on the real broker."""
 
-from __future__ import annotations
-
 import pytest
 
 from deploy.local import kube

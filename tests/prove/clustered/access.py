@@ -1,7 +1,5 @@
 """Tries a delivered login on each node of its system, past the load balancer."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

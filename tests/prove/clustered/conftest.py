@@ -1,7 +1,5 @@
 """A clustered stack in the place of the ordinary one, and the orders of each test."""
 
-from __future__ import annotations
-
 import pytest
 import pytest_asyncio
 

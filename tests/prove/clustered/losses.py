@@ -4,8 +4,6 @@ A node that crashes closes its connections. A silent node leaves them open and n
 power does. Either is started again after the block.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """A tenant's programs. Each reads its Secret again after an error, and records the work that a server has confirmed."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -1,7 +1,5 @@
 """Each system loses a node while orders are made, rotated and deleted."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -1,7 +1,5 @@
 """What differs between a cluster and a single server while all nodes are up."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 

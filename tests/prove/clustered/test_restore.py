@@ -1,7 +1,5 @@
 """Temporal's database is replaced by an older dump, followed by the steps of docs/how-to/restore.md."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from functools import partial

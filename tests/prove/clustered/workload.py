@@ -1,7 +1,5 @@
 """Three sets of the chaos run's orders, each with every kind: one is used and rotated, one is deleted, one is new."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack, asynccontextmanager
 

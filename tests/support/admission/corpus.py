@@ -12,8 +12,6 @@ message, with the named `field`, or `admitted`, with the resulting values in `re
 `shared` lists files in the directory of that name, whose cases apply to this kind too.
 """
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import functools

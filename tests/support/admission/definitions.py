@@ -1,7 +1,5 @@
 """The definitions and admission policies under deploy/."""
 
-from __future__ import annotations
-
 from activities.clients.kube.cluster import Object
 from deploy.local.parts.crds import load
 from tests import ROOT

@@ -1,7 +1,5 @@
 """Orders that differ from a complete, valid one in a single value. They compare the models with the CRDs."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from typing import Any

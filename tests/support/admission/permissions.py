@@ -1,7 +1,5 @@
 """Asks an API server what an identity may do with orders."""
 
-from __future__ import annotations
-
 from tests.api.admission.api import Api, Object, plural_path
 
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")

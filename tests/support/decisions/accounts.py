@@ -1,7 +1,5 @@
 """The account of a KeystoneService."""
 
-from __future__ import annotations
-
 from activities.kinds.keystoneservice import manifests
 from tests.support.decisions.objects import live
 from tests.support.registration import account, registration

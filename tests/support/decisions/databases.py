@@ -1,7 +1,5 @@
 """Builds a MariaDBDatabase and its ControlPlane."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from activities.api.controlplane import ControlPlane

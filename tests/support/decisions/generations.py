@@ -1,7 +1,5 @@
 """Simulates the life of an application credential, with only the pure decisions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Builds an order's children in their healthy state, and copies of them that differ in one fact."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Any
 

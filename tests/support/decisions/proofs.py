@@ -1,7 +1,5 @@
 """Keystone's answer before a deletion, for the pure tests of what is removed after it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta

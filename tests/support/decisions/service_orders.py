@@ -1,7 +1,5 @@
 """A KeystoneService's children as the API server would hold them, for pure tests of its decisions."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from activities.api.child import Child

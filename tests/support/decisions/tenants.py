@@ -1,7 +1,5 @@
 """Builds the inputs for decisions on users, role assignments and application credentials."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Runs the health check of docs/how-to/install-from-git.md with Argo CD's Lua interpreter and its libraries."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from dataclasses import dataclass

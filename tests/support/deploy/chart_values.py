@@ -1,7 +1,5 @@
 """Sets of Helm values that several tests render."""
 
-from __future__ import annotations
-
 from tests.support.deploy.helm import Object
 
 EVERYTHING: Object = {

@@ -1,7 +1,5 @@
 """Helm and the files of a release, each provided once."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

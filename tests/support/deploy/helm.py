@@ -3,8 +3,6 @@
 Helm keeps its files only in the given folder.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

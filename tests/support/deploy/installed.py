@@ -4,11 +4,10 @@ There is no kubelet, so a local process stands in for each pod, with its command
 It differs in two ways: a kubeconfig replaces the mounted token, and it listens on free ports.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import AsyncIterator
@@ -26,7 +25,6 @@ from deploy.local.part import Stack
 from deploy.local.parts import external_plane, operator, temporal
 from deploy.local.parts.crds import load
 from tests import ROOT
-from tests.support.archives import unpack
 from tests.support.deploy.helm import ACCESS, DEPLOY, PRODUCT, Helm, Object, variables
 from tests.support.stack.stage import PLANES, Stage, until
 from tests.support.worker.program import Program, free_port
@@ -225,7 +223,7 @@ def with_fewer_columns(product: Installed, columns: int) -> Path:
     """The chart with fewer printer columns of KeystoneProjects."""
     product.tool.run("package", PRODUCT, "--destination", product.folder)
     (package,) = product.folder.glob("*.tgz")
-    unpack(package, product.folder / "before")
+    shutil.unpack_archive(package, product.folder / "before")
     chart = product.folder / "before" / "c5c3-orders"
     file = chart / "files" / "crds" / "keystoneprojects.yaml"
     definition = yaml.safe_load(file.read_text())

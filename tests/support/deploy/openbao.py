@@ -1,7 +1,5 @@
 """Lists what an OpenBao contains, for comparing it with the minimal layout."""
 
-from __future__ import annotations
-
 from deploy.openbao.bootstrap import Connection
 
 ROLES = "auth/kubernetes/management/role"

@@ -1,7 +1,5 @@
 """Prometheus and promtool. The server scrapes the programs and evaluates our rules every second."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import shutil

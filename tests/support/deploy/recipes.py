@@ -1,7 +1,5 @@
 """Reads the recipes in docs/how-to/deployment-tools.md. A block's first line is a comment with its file name."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests import ROOT

@@ -1,7 +1,5 @@
 """Parses the files that define alerts, dashboard, metrics and runbook."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ It sits behind `Cluster` and receives the product's real requests. Stored object
 does not change the result of a read.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time
@@ -16,9 +14,7 @@ from collections.abc import AsyncGenerator, Mapping
 from datetime import UTC, datetime
 from functools import lru_cache, reduce
 from operator import itemgetter
-from typing import Any, cast
-
-from typing_extensions import override
+from typing import Any, cast, override
 
 from activities.api.kinds import KORC_REGION, Kind
 from activities.clients.errors import ClusterError, Conflict, NotServed

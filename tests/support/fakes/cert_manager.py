@@ -1,7 +1,5 @@
 """A fake cert-manager for the client certificate with which the product logs in to OpenBao."""
 
-from __future__ import annotations
-
 from activities.api.kinds import CERTIFICATE, SECRET
 from activities.clients.kube.cluster import Cluster
 

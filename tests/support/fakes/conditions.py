@@ -1,7 +1,5 @@
 """The `Ready` condition, as most controllers write it."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from activities.api.kinds import Kind

@@ -5,8 +5,6 @@ source changes. `Ready` stays True while a push is due. A Secret gets the labels
 With `paced` it follows version 2.9: a store is held for its PushSecrets, and a failed push is followed by a pause.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

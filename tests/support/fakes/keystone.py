@@ -4,8 +4,6 @@ A token is valid as long as its login would succeed, because Keystone revokes th
 or roles change.
 """
 
-from __future__ import annotations
-
 import time
 import unicodedata
 from collections import Counter

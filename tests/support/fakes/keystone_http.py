@@ -3,8 +3,6 @@
 Lists are cut as the real ones are. `tests/e2e/outages/test_audit.py` shows the same on the real Keystone.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from typing import Any

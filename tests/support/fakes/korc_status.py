@@ -3,8 +3,6 @@
 `FakeKorc.of` provides it. It lets a test choose K-ORC's results and their timing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 import uuid

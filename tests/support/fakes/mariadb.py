@@ -1,7 +1,5 @@
 """A fake MariaDB, and a fake mariadb-operator that manages its schemas."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """A server on loopback whose responses no API server would send. A test chooses a `Behavior` for each request."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

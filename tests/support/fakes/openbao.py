@@ -1,7 +1,5 @@
 """A fake OpenBao with its database engine. It receives the requests of the product's real connection class."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re
@@ -10,9 +8,7 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from concurrent.futures import Executor, Future
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from typing import Any, cast
-
-from typing_extensions import override
+from typing import Any, cast, override
 
 from activities.api.openbao import OpenBaoAddress
 from activities.clients.errors import OpenBaoError

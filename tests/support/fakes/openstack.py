@@ -3,8 +3,6 @@
 `tests/e2e/outages/test_quotas.py` shows the same responses from the real services.
 """
 
-from __future__ import annotations
-
 import http.server
 import json
 import re

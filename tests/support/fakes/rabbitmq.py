@@ -1,7 +1,5 @@
 """A fake RabbitMQ behind the product's two client functions, and the topology operator. `rules.py` has its habits."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A fake K-ORC that minds the address in its login: cloud name, URL, CA, region and interface."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Mapping
 

@@ -4,8 +4,6 @@ Most rules are built into the fakes, and tests/e2e/outages/test_fake_korc.py com
 Rules that differ between K-ORC versions have a name that the fake checks.
 """
 
-from __future__ import annotations
-
 V2_6, V3_PRE, MAIN = "2.6.0", "v3.0-pre1", "c22784ca"
 VERSIONS = (V2_6, V3_PRE, MAIN)
 """The K-ORC that is served today, a later one, and its main branch."""

@@ -3,8 +3,6 @@
 It serves real HTTP on a real socket and records requests for tests to count.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import deque

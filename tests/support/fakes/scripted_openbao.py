@@ -1,7 +1,5 @@
 """A fake OpenBao: an HTTPS server that requires client certificates and returns scripted responses."""
 
-from __future__ import annotations
-
 import asyncio
 import http.server
 import json

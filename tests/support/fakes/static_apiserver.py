@@ -1,7 +1,5 @@
 """An HTTP API server in a thread, for tests that run the CLI without a cluster."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

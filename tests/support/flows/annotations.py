@@ -1,7 +1,5 @@
 """Requests a reconciliation by an order's annotation."""
 
-from __future__ import annotations
-
 from tests.support.flows.flow import Flow
 
 RESYNC = "c5c3.io/resync-requested-at"

@@ -3,11 +3,7 @@
 Shared steps and gates are the product's, as in `tests.support.flows.world`.
 """
 
-from __future__ import annotations
-
-from typing import Any
-
-from typing_extensions import override
+from typing import Any, override
 
 from activities.api.kinds import MARIADB_DATABASE
 from activities.api.payloads import RemovalOutcome, StepInput

@@ -1,7 +1,5 @@
 """Drives one order's workflow: signals it, skips time and reads its history."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -3,8 +3,6 @@
 The final command exists but has not reached Temporal. A signal that arrives then must not be lost.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 

@@ -1,7 +1,5 @@
 """A lockout's run, started as the watcher starts it, over a scripted activity."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime
 

@@ -3,8 +3,6 @@
 Time is skipped only by `Flow.pass_time`. Otherwise the server follows the wall clock.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager

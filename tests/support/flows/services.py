@@ -3,12 +3,9 @@
 Shared steps and gates are the product's, as in `tests.support.flows.world`.
 """
 
-from __future__ import annotations
-
-from typing import Any
+from typing import Any, override
 
 from temporalio.exceptions import ApplicationError
-from typing_extensions import override
 
 from activities.api.kinds import KEYSTONE_SERVICE
 from activities.api.payloads import RemovalOutcome, RotationRequest, StepInput

@@ -1,7 +1,5 @@
 """An administrator of the stack's Keystone who is not called admin, and the files that such a person has."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

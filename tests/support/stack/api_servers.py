@@ -3,8 +3,6 @@
 Nothing here configures a service. If one needs a setting, `new service` has to print it, or the manual has to list it.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

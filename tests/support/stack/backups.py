@@ -1,7 +1,5 @@
 """Saves orders with their children, loses them without a teardown, and restores them as Velero does."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress

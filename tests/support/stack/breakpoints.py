@@ -3,8 +3,6 @@
 A breakpoint is a file. This module runs as the worker, with an interceptor that waits while the file exists.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """Temporarily removes a CRD version or a permission from the stack."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

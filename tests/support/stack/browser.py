@@ -1,7 +1,5 @@
 """A headless Chromium, driven over its debugging protocol, to read pages and take screenshots."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import itertools

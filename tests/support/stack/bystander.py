@@ -1,7 +1,5 @@
 """A second tenant, whose credentials must keep working while a test runs a procedure on other orders."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -3,8 +3,6 @@
 It reads the Secrets as often, and keeps their last content while the API server is down, as a mounted volume does.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -3,8 +3,6 @@
 Protobuf stores strings verbatim, so searching for a value needs no schema.
 """
 
-from __future__ import annotations
-
 import gzip
 import threading
 from collections.abc import Iterator

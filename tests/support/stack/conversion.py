@@ -1,7 +1,5 @@
 """Makes a kind unlistable on the real API server, as an outage of its operator's conversion webhook does."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

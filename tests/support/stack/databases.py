@@ -4,8 +4,6 @@ An estate is a test's own plane, with its own database connection to the shared 
 computed independently of the product, so that a shared helper cannot hide a bug.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

@@ -1,6 +1,4 @@
 """Requests that an API server denies while it restarts."""
 
-from __future__ import annotations
-
 REFUSES = 60
 """Seconds for which a restarted server may refuse all requests, until it has loaded RBAC."""

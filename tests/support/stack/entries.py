@@ -1,7 +1,5 @@
 """Places KeystoneCatalogEntries, and looks them up as a client of Keystone does."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

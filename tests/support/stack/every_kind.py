@@ -1,7 +1,5 @@
 """Provisions and deletes one order of every kind, and searches all output for its secrets."""
 
-from __future__ import annotations
-
 from deploy.local import kube
 from tests.support.stack import leaks
 from tests.support.stack.kinds import (

@@ -1,7 +1,5 @@
 """External planes with a broken credential, one for each of the four classes of K-ORC error."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import socket

@@ -1,7 +1,5 @@
 """Counts the failed logins that Keystone has recorded."""
 
-from __future__ import annotations
-
 import asyncio
 
 from deploy.local.parts import mariadb

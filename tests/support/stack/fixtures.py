@@ -4,8 +4,6 @@ C5C3_STACK_TEST_INSTANCE names the instance (test), which stays up between runs 
 has its own instance, with the process's name as a suffix, unless its phase shares one stack.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time
@@ -45,7 +43,7 @@ async def real_stack(request: pytest.FixtureRequest) -> AsyncIterator[Stage]:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Function) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Function) -> Generator[None]:
     """The audits ignore the refusals during a failed test, because it may not have got as far as declaring them."""
     began = time.time()
     try:

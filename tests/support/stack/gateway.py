@@ -13,8 +13,6 @@ takes no time.
             await fault.answered()
 """
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import json

@@ -4,8 +4,6 @@ An image is the service's virtual environment, uWSGI, and this machine's /usr. I
 home directory and nothing in /var, so it offers less than the images of LOCI, CobaltCore and Kolla.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 import shutil

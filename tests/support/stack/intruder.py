@@ -1,7 +1,5 @@
 """Acts as the administrator of a target cluster, who controls its CRDs, its permissions and its etcd."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from base64 import b64decode, b64encode

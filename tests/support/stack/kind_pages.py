@@ -1,7 +1,5 @@
 """Extends the commands of each kind's page with checks that the page does not show, and deletes its example."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """One order of every kind on each cluster where the kind lives, and the checks that apply to any kind."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

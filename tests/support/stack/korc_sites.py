@@ -7,8 +7,6 @@ could be too short. A watch records the states in between at both sites.
 K-ORC reads its own writes from a cache, and may therefore repeat an earlier status. Only the first occurrence counts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from abc import ABC, abstractmethod

@@ -4,8 +4,6 @@ The values are those that the tests have seen, those of the stack's bootstrap, a
 logs and traces cover the whole session. The histories include every status that a deleted order ever had.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

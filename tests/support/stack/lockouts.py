@@ -1,7 +1,5 @@
 """A tenant with orders of every kind, whose access is checked at the real servers."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

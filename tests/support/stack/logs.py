@@ -1,7 +1,5 @@
 """Reads the logs of worker and watcher."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Sends requests to a service behind the real keystonemiddleware, which only Keystone's virtual environment has."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Logins of people who have nothing but Kubernetes' role `edit` in their namespaces."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

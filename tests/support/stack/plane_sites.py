@@ -1,7 +1,5 @@
 """A ControlPlane whose credential, URL and CA a test can change."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 
 from deploy.local import kube

@@ -1,7 +1,5 @@
 """Short-lived namespaces, and temporary assignments on the stack's ControlPlane."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from functools import partial
 

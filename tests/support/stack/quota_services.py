@@ -1,7 +1,5 @@
 """The API servers of Nova, Cinder and Neutron, and a tenant's requests to them."""
 
-from __future__ import annotations
-
 import json
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 

@@ -1,7 +1,5 @@
 """A plane on a replicated MariaDB, the faults of its servers, and a second team that writes throughout a test."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """A backup is restored by the steps of the operating page. The orders are served, deleted, and leave nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Keystone is changed after a backup, and the restore undoes none of it."""
 
-from __future__ import annotations
-
 import asyncio
 
 from deploy.local.parts import planes

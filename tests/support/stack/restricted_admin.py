@@ -1,7 +1,5 @@
 """A ControlPlane whose admin credential is restricted."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

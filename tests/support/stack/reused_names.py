@@ -1,7 +1,5 @@
 """A namespace with orders of several kinds, which a test can replace with another of the same name."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from contextlib import asynccontextmanager

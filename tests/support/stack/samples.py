@@ -1,7 +1,5 @@
 """Places the demonstration's sample orders for a test."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 

@@ -4,13 +4,11 @@ A scenario is an async generator that yields the name of the moment that it need
 moment in turn, and continues the scenarios that wait for it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 
-Scenario = AsyncGenerator[str, None]
+Scenario = AsyncGenerator[str]
 
 _START, _END = "the start", "the end"
 

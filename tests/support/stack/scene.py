@@ -1,7 +1,5 @@
 """Orders in different stable states, for the tests of the command line."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """A second target cluster, which is an API server without controllers, and its registrations."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ The cluster operator's ports are fixed, so the broker opens them on a loopback a
 operator cannot resolve a Service here, and gets the management API's HTTPS address by its annotation.
 """
 
-from __future__ import annotations
-
 import shutil
 from contextlib import asynccontextmanager
 from dataclasses import dataclass

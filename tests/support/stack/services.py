@@ -4,8 +4,6 @@ As in `stage`, names are computed independently of the product. State comes from
 server. Every secret value that is read is added to the stage's list for the leak checks.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

@@ -5,8 +5,6 @@ the processes only join it. Everything that the search needs is in the instance'
 search the stack of an interrupted session.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

@@ -1,7 +1,5 @@
 """Runs the commands of a page as a person would."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """Adds latency to every request that reaches OpenBao, or that the worker and the watcher send to the API server."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A tenant's program on an ordered database. It has a pool of connections, and objects with a definer."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

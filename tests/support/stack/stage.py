@@ -4,8 +4,6 @@ State comes from Keystone, Temporal and the two API servers. Names are computed 
 shared helper cannot hide a bug.
 """
 
-from __future__ import annotations
-
 import asyncio
 import configparser
 import hashlib
@@ -17,7 +15,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from temporalio.client import Client, WorkflowExecution, WorkflowHandle
 from temporalio.service import RPCError, RPCStatusCode
@@ -32,7 +30,6 @@ from deploy.local.parts import keystone, planes, temporal
 from tests.support import waiting
 
 Object = dict[str, Any]
-Seen = TypeVar("Seen")
 
 ORDERS = "keystoneprojects.c5c3.io"
 CHILDREN = "projects.openstack.k-orc.cloud"
@@ -60,7 +57,7 @@ def registered_name(cluster: str) -> str:
     return {"management": "", "target": TARGET}.get(cluster, cluster)
 
 
-async def until(
+async def until[Seen](
     look: Callable[[], Awaitable[Seen]], holds: Callable[[Seen], bool], seconds: float = PATIENCE, pause: float = 0.2
 ) -> Seen:
     """`waiting.until` at the pace of the whole stack."""

@@ -3,8 +3,6 @@
 As in `stage`, names are computed independently of the product.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import AsyncIterator, Callable

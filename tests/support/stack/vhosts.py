@@ -1,7 +1,5 @@
 """Places RabbitMQVhosts on a plane of the test's own, and observes them at the real broker."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from base64 import b64encode
@@ -47,7 +45,7 @@ async def is_open(opened: amqp.Connection) -> bool:
     """True if the connection can still declare a queue. A refusal on a connection that stays open is raised."""
     try:
         await asyncio.to_thread(_jobs, opened)
-    except (OSError, amqp.ConnectionError):
+    except OSError, amqp.ConnectionError:
         return False
     return True
 
@@ -62,7 +60,7 @@ async def opens(url: str, vhost: str = "") -> bool:
     try:
         async with connect(f"{url.rpartition('/')[0]}/{vhost}" if vhost else url):
             return True
-    except (amqp.AccessRefused, amqp.NotAllowed):
+    except amqp.AccessRefused, amqp.NotAllowed:
         return False
 
 

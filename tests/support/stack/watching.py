@@ -1,7 +1,5 @@
 """Records every version of some objects as a watch sees them, so that a state of a few milliseconds is not missed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager

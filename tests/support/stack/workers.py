@@ -1,7 +1,5 @@
 """A second worker, as the chart installs one, and a watcher with other settings."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace

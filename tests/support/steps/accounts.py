@@ -1,7 +1,5 @@
 """Reads and rotates the password of a KeystoneService's account."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 
 from activities.api.order import OrderRef

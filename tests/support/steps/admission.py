@@ -1,12 +1,8 @@
 """Registrations and lockouts that admission reads."""
 
-from __future__ import annotations
-
 from base64 import b64encode
-from typing import Any, Self
+from typing import Any, Self, override
 from unittest.mock import AsyncMock
-
-from typing_extensions import override
 
 from activities.api.decision import Body
 from activities.api.lockout import Lockout

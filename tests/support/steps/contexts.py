@@ -1,7 +1,5 @@
 """Builds a step's context on an empty API server in memory."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Reads the application credentials that the steps have created."""
 
-from __future__ import annotations
-
 from tests.support.tenants import Tenant
 
 ID = "application_credential_id"

@@ -1,7 +1,5 @@
 """Builds the step context of a MariaDBDatabase."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock

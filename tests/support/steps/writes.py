@@ -1,7 +1,5 @@
 """Performs a step's writes on an API server in memory."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from activities.api.decision import Body, Write

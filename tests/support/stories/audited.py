@@ -1,7 +1,5 @@
 """A tenant and a KeystoneService in memory, and `c5c3-orders audit` on them."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from unittest import mock

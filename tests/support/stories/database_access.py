@@ -1,7 +1,5 @@
 """Connects to an ordered database, and revokes that access in each possible way."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.requests import ROTATE_NOW

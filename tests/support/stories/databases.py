@@ -1,7 +1,5 @@
 """Two MariaDBDatabases for one schema, and people who use that name as well."""
 
-from __future__ import annotations
-
 import time
 
 from activities.api.kinds import DATABASE, LEASE, MARIADB_DATABASE, SECRET

@@ -1,7 +1,5 @@
 """A team whose orders are on its own cluster, beside the tenant `one` on the management cluster."""
 
-from __future__ import annotations
-
 from activities.api.kinds import CONTROL_PLANE, SECRET
 from activities.api.order import OrderRef
 from tests.support.registry import REGISTRY

@@ -1,7 +1,5 @@
 """Two KeystoneCatalogEntries for aliases of one type, and people who register that type as well."""
 
-from __future__ import annotations
-
 import hashlib
 
 from activities.api.kinds import KEYSTONE_CATALOG_ENTRY

@@ -1,20 +1,15 @@
 """Runs a test in a story whose first order is Ready."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import TypeVar
 
 from activities.api.kinds import Kind
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.story import Story, ready
 
-AnyStory = TypeVar("AnyStory", bound=Story)
-
 
 @asynccontextmanager
-async def provisioned(kind: type[AnyStory]) -> AsyncIterator[AnyStory]:
+async def provisioned[AnyStory: Story](kind: type[AnyStory]) -> AsyncIterator[AnyStory]:
     story = kind(V2_6)
     try:
         await story.begins()

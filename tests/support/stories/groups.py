@@ -1,7 +1,5 @@
 """Two orders that give groups a role on one project, and an administrator who changes those groups."""
 
-from __future__ import annotations
-
 from activities.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_DOMAIN, KORC_KEYSTONE_GROUP, LEASE
 from activities.api.naming import CLAIMS, GRANT
 from activities.api.order import OrderRef

@@ -1,7 +1,5 @@
 """Runs `hand-over` in a story."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 

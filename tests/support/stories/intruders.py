@@ -6,8 +6,6 @@ has the same namespace and order names. After every turn, `Inventory` checks tha
 nothing that existed before. In the end, `revoke` must end all of its access.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import reduce
 from random import Random

@@ -1,7 +1,5 @@
 """Takes stock of every system in a story, to show that an intruder changes and reaches nothing of other tenants."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from copy import deepcopy
 

@@ -1,7 +1,5 @@
 """The kinds of stories, stories that once failed, and how to run them."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from random import Random

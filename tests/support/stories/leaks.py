@@ -1,7 +1,5 @@
 """Replaces a leaked credential, as `rotate --now` does."""
 
-from __future__ import annotations
-
 from activities.api.payloads import RotationRequest
 from activities.api.requests import ROTATE_NOW
 from tests.support.registry import REGISTRY

@@ -4,8 +4,6 @@ Each entry names a test in tests/unit that plays the case and is expected to fai
 the manual. An event or an invariant has no other exception: to avoid a fault, fix it or add it here.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass

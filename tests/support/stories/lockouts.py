@@ -1,7 +1,5 @@
 """The passes of a lockout in a story. The orders rest meanwhile, as they do behind the gate."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """Tenants of a plane that the product serves, and the platform team's edits of that plane."""
 
-from __future__ import annotations
-
 import inspect
 from base64 import b64decode, b64encode
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Either order may make the project, retain it, or use it as an existing one.
 """
 
-from __future__ import annotations
-
 from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.keystone import SOMEBODY

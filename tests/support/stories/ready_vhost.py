@@ -1,7 +1,5 @@
 """Provisions a RabbitMQVhost in a story, and reads its conditions."""
 
-from __future__ import annotations
-
 from tests.support.stories.story import ready
 
 

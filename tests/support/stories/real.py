@@ -4,16 +4,12 @@ Requests block, so the story's clock stands still while the server works. Every 
 goes to the server. The modelled controllers and all watches read a cache, which is listed again after each write.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, override
 from urllib.parse import urlencode
-
-from typing_extensions import override
 
 from activities.api.kinds import Kind
 from activities.clients.kube.bodies import parse

@@ -1,7 +1,5 @@
 """A story of a catalog entry under a K-ORC that has regions."""
 
-from __future__ import annotations
-
 from tests.support.fakes.keystone import REGION
 from tests.support.stories.entries import Entries
 from tests.support.stories.story import ready

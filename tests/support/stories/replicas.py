@@ -1,7 +1,5 @@
 """Adds a replica to the MariaDB of a story."""
 
-from __future__ import annotations
-
 from activities.api.kinds import MARIADB
 
 

@@ -3,8 +3,6 @@
 A teardown may then rely only on what it has stored in the cluster.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

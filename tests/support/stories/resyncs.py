@@ -1,7 +1,5 @@
 """The invariant of `c5c3-orders resync` in a story: each finding is true. The fake Keystone's rows are the truth."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from activities.api.kinds import KORC_GROUP

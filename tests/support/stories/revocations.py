@@ -4,8 +4,6 @@ An event writes the request as the command does. The lockout's passes then take 
 controllers, so every other event can fall into every phase.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from datetime import UTC, datetime

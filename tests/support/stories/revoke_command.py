@@ -1,7 +1,5 @@
 """Runs `revoke` and its undo in a story."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from unittest.mock import AsyncMock

@@ -1,7 +1,5 @@
 """Rotates the credential of any Keystone kind, and reads the result."""
 
-from __future__ import annotations
-
 from activities.api.payloads import RotationRequest
 from tests.support.fakes.keystone import Refused
 from tests.support.stories.story import ready

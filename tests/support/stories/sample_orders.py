@@ -1,7 +1,5 @@
 """One order of each kind, for stories that cover all kinds."""
 
-from __future__ import annotations
-
 from tests.support.services import CATALOG
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries

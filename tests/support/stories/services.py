@@ -3,8 +3,6 @@
 A CredentialRotation concerns the first order.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Two teams that share a project and a group's role on it, from two planes with one Keystone."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, LEASE, NAMESPACE

@@ -5,8 +5,6 @@ caches. A beginning that leaves a task or a timer behind cannot be copied, so it
 A story must be picklable after its beginning, so mocks and closures belong in the test.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import io

@@ -5,15 +5,13 @@ those that hold at the end, after all outages are over. `outcome_if_undeclared` 
 them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from datetime import UTC, datetime
 from random import Random
-from typing import Any, ClassVar, TypeVar, cast
+from typing import Any, ClassVar, cast
 
 from temporalio.exceptions import ApplicationError
 
@@ -45,10 +43,10 @@ RESTORES = ("with status", "without status", "with its uids")
 _RESTORED = ("name", "namespace", "labels", "annotations", "finalizers")
 _KINDS = (*REGISTRY.resources.values(), *KINDS.values())
 
-Doing = TypeVar("Doing", bound=Callable[..., Awaitable[None]])
 
-
-def event(sentence: str, *each: str, weight: int = 1) -> Callable[[Doing], Doing]:
+def event[Doing: Callable[..., Awaitable[None]]](
+    sentence: str, *each: str, weight: int = 1
+) -> Callable[[Doing], Doing]:
     """Declares one event per word. The word replaces the braces in the sentence.
 
     weight  the event's relative probability

@@ -1,7 +1,5 @@
 """A team on a target cluster, whose administrator can write any spec, status and metadata of its orders."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from copy import deepcopy

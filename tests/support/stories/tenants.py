@@ -4,8 +4,6 @@ Each tenant has a user, a project, a role assignment and an application credenti
 delivered is tried after every turn.
 """
 
-from __future__ import annotations
-
 import time
 from base64 import b64decode
 from contextlib import suppress

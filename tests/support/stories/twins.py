@@ -5,8 +5,6 @@ must report a collision, and must change nothing but its own status. If the orig
 deleted before it can take over. tests/unit/stories/test_same_prefix.py plays the takeover.
 """
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager, suppress
 from copy import deepcopy
 from datetime import UTC, datetime

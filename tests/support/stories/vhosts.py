@@ -1,7 +1,5 @@
 """Two RabbitMQVhosts, their clients, and an operator whose reports prove little."""
 
-from __future__ import annotations
-
 import hashlib
 from base64 import b64decode
 from datetime import UTC, datetime

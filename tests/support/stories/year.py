@@ -5,8 +5,6 @@ For the first five weeks those timers are lost, and only the watcher's signal fo
 orders. Then OpenBao is down for three days.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Awaitable, Callable, Sequence

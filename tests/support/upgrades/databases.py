@@ -1,7 +1,5 @@
 """Databases whose roles, leases and connections are from before an upgrade."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack, asynccontextmanager
 
 from tests.support.stack.databases import estate

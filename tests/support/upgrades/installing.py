@@ -1,7 +1,5 @@
 """Installs a release from the git history, or this checkout, on the whole stack, as Helm would."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

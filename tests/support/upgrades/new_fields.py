@@ -1,7 +1,5 @@
 """Orders with the fields that 0.2.0 lacks."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass

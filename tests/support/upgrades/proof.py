@@ -4,8 +4,6 @@ Afterwards the ids in Keystone, the delivered Secrets, the finalizers and the lo
 served. No check sends a signal or an update, because that could help an order which the release would leave alone.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -1,7 +1,5 @@
 """`python -m worker` as a later release."""
 
-from __future__ import annotations
-
 from activities.engine.steps import Registry
 from tests.support.registry import REGISTRY
 from tests.support.upgrades.releases import Later, LaterTeardown

@@ -1,7 +1,5 @@
 """KeystoneProject in a hypothetical later release: one more step, so it cannot replay our histories."""
 
-from __future__ import annotations
-
 from temporalio import workflow
 
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown

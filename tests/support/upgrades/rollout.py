@@ -3,8 +3,6 @@
 Making a version current in the shared deployment would take over the orders of all other tests.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 import signal

@@ -1,7 +1,5 @@
 """From a release to this checkout."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 
 from tests.support.upgrades.databases import databases_in_use

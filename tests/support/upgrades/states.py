@@ -1,7 +1,5 @@
 """Orders in every state that an upgrade can meet, and their expected outcomes."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass

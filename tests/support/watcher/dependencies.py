@@ -1,7 +1,5 @@
 """Reads which orders an event has signaled."""
 
-from __future__ import annotations
-
 from tests.support.watcher.handlers import House
 
 

@@ -1,7 +1,5 @@
 """A TCP proxy in front of a server. It can delay requests, and drop traffic without closing connections."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """Connects event handlers to one index, and records the orders that they enqueue."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Sequence
 from functools import cache
 

@@ -1,7 +1,5 @@
 """An API server in memory for leader election."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import itertools

@@ -1,7 +1,5 @@
 """Objects as API servers send them, and a recording signaller."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator

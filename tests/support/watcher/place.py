@@ -1,13 +1,11 @@
 """Real API servers for watcher tests, with the operator's rights and with the administrator's."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import yaml
 
@@ -29,7 +27,6 @@ from watcher.queue.signals import Signaller
 from watcher.queue.workqueue import RateLimits
 
 Object = dict[str, Any]
-T = TypeVar("T")
 NAMESPACE = Kind("", "v1", "namespaces", "Namespace")
 PLANE_NAMESPACE = "openstack"
 RATES = RateLimits(min_interval=0.2, max_child_delay=0, cold_start_per_second=200, first_pause=0.05, longest_pause=0.5)
@@ -55,7 +52,7 @@ def api_port(stack: Stack) -> int:
     return int(content["clusters"][0]["cluster"]["server"].rpartition(":")[2])
 
 
-async def patiently(ask: Callable[[], Awaitable[T]]) -> T:
+async def patiently[T](ask: Callable[[], Awaitable[T]]) -> T:
     """Retries a setup request that timed out on a loaded API server."""
     for _ in range(12):
         try:

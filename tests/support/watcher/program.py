@@ -1,7 +1,5 @@
 """Runs `python -m watcher` as a process."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Runs the active replica inside a `with` block, and checks that no event has ended it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

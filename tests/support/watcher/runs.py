@@ -1,7 +1,5 @@
 """Reads the state of an order's workflow run."""
 
-from __future__ import annotations
-
 import asyncio
 
 from temporalio.client import Client

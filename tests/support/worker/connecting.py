@@ -1,7 +1,5 @@
 """Fixtures and helpers for tests of the connection to Temporal."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

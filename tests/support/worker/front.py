@@ -3,8 +3,6 @@
 It forwards calls unchanged and records their credentials as Temporal Cloud's frontend would read them.
 """
 
-from __future__ import annotations
-
 import contextlib
 import select
 import socket

@@ -1,7 +1,5 @@
 """A program of ours as a process, `worker` or `watcher`, with settings, a log and its readiness."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -3,8 +3,6 @@
 In every other respect `python -m tests.support.worker.slow_worker` is `python -m worker`, including checks and signals.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from copy import copy

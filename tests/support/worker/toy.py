@@ -1,7 +1,5 @@
 """Minimal workflows for testing the worker without a kind."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from temporalio import workflow

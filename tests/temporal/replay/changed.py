@@ -1,7 +1,5 @@
 """A KeystoneProject whose steps come in another order, so that it cannot replay our histories."""
 
-from __future__ import annotations
-
 from temporalio import workflow
 
 from workflows import loop

@@ -1,7 +1,5 @@
 """One scenario for each path of an order. `histories` runs one, and returns the histories of its runs."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Within a release, every history replays. A run that cannot be replayed fails and restarts."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import ExitStack
 from dataclasses import replace

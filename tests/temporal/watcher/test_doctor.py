@@ -1,7 +1,5 @@
 """The doctor's comparison of open runs with orders."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

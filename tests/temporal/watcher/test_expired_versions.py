@@ -1,7 +1,5 @@
 """An expired resource version, in the stream or on the request, loses no event. Every request has a version."""
 
-from __future__ import annotations
-
 import pytest
 from temporalio.api.enums.v1 import EventType
 from temporalio.client import Client, WorkflowExecutionStatus

@@ -1,7 +1,5 @@
 """The watcher starts no run, and leaves none open, for events of a released order."""
 
-from __future__ import annotations
-
 import pytest
 from temporalio.client import WorkflowExecutionStatus
 from temporalio.service import RPCError

@@ -1,7 +1,5 @@
 """The signaller on a real Temporal server: signal-with-start and plain signals."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 

@@ -1,7 +1,5 @@
 """Runs whose workflow task keeps failing are named by `doctor` and `explain`, and restarted by the watcher."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 

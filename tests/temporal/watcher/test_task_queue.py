@@ -1,7 +1,5 @@
 """After a change of the task queue, the runs of our orders move to the new one."""
 
-from __future__ import annotations
-
 from temporalio.client import WorkflowExecutionStatus
 from temporalio.testing import WorkflowEnvironment
 

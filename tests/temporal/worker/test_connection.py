@@ -1,7 +1,5 @@
 """Temporal behind TLS, client certificates and API keys: access, error messages and rotation."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from dataclasses import replace

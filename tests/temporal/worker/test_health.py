@@ -1,7 +1,5 @@
 """Readiness depends on Temporal's view of this worker, not on the process's own state."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from collections.abc import AsyncIterator

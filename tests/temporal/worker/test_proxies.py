@@ -1,7 +1,5 @@
 """The proxy variables apply to API servers and Temporal, by the rules of Go programs."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import os

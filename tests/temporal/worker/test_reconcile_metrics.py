@@ -1,7 +1,5 @@
 """Each reconciliation is measured once, by outcome and without per-order labels. A replay measures nothing."""
 
-from __future__ import annotations
-
 import uuid
 from collections import Counter
 from collections.abc import Sequence

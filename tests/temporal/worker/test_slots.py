@@ -1,7 +1,5 @@
 """The limits on a worker's slots: a share for each backend, and the window of steps that write."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """Metric names and labels, log fields, and span export, which must never block."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """Connecting waits for an absent server, and reports a remedy for an unusable one."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import shlex

@@ -1,7 +1,5 @@
 """One trace per reconciliation: work belongs to the trace of the signal that caused it."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import uuid

@@ -1,7 +1,5 @@
 """The billable actions of one order in a day, by the Temporal server's own counter. `-s` prints them."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator

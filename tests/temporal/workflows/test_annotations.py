@@ -1,7 +1,5 @@
 """An annotation of the order requests a reconciliation or a rotation, once."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.payloads import StepInput

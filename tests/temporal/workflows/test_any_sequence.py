@@ -1,7 +1,5 @@
 """After any sequence of events, an order's status matches the world and its deletion leaves nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random

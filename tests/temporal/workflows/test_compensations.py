@@ -1,7 +1,5 @@
 """Each compensation is an activity, and a retry does not schedule the finished ones again."""
 
-from __future__ import annotations
-
 import pytest
 from temporalio.contrib.pydantic import pydantic_data_converter
 

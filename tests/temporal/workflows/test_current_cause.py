@@ -1,7 +1,5 @@
 """A status reports the cause that holds now, and no earlier one."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api import search

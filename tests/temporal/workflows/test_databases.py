@@ -1,7 +1,5 @@
 """The MariaDBDatabase workflow: each step's condition, error reporting and requeues."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,10 +1,7 @@
 """When the workflow of a database runs `evict_pods`, over a day of skipped time."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
-
-from typing_extensions import override
+from typing import override
 
 from activities.api.payloads import StepInput
 from activities.api.times import rfc3339

@@ -1,7 +1,5 @@
 """A Ready order stays Ready while a failing step is retried, unless its credential may not work."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """A resync is followed by the kind's inspection, and counts as handled once that has its answer."""
 
-from __future__ import annotations
-
 from activities.api.payloads import InspectionInput, InspectionResult
 from tests.support.flows.annotations import RESYNC, reconciled
 from tests.support.flows.server import Serve

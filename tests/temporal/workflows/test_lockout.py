@@ -1,7 +1,5 @@
 """A lockout's run, as the watcher starts it."""
 
-from __future__ import annotations
-
 from temporalio.api.enums.v1 import EventType
 from temporalio.testing import WorkflowEnvironment
 

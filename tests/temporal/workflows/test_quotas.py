@@ -1,7 +1,5 @@
 """How a KeystoneProject's workflow runs `set_quotas`, and adds and removes its condition."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from activities.api.payloads import RemovalOutcome

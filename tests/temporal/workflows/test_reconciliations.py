@@ -1,7 +1,5 @@
 """The cost of a reconciliation, and its reports."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """No signal or update is lost or unanswered, regardless of timing, and storms keep histories short."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """Deletion: another workflow type under the same id, and back, with no late write between the two."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

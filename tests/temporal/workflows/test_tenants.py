@@ -1,7 +1,5 @@
 """Dates and `rotate` of users, application credentials and vhosts. The waits of a rotation."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """The Temporal UI renders details and summaries as Markdown. Text from an order must stay text there."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -3,8 +3,6 @@
 These tests take seconds. tests/api/upgrades covers the same with processes and API servers.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import re

@@ -1,7 +1,5 @@
 """Waiting adds no history, reports its cause, polls at set intervals and backs off after errors."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 

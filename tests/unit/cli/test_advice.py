@@ -1,7 +1,5 @@
 """The warnings and the advice of `wait`, `list`, `explain`, `plane assign` and the doctor."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

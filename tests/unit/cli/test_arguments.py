@@ -1,7 +1,5 @@
 """Arguments, usage errors, completion and the cost of a start. These tests need no stack."""
 
-from __future__ import annotations
-
 import json
 import os
 import pkgutil

@@ -1,7 +1,5 @@
 """The audit compares OpenBao's database connections with those that `openbao setup-database-tenant` writes."""
 
-from __future__ import annotations
-
 import base64
 import shlex
 from pathlib import Path

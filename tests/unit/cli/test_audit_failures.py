@@ -1,7 +1,5 @@
 """An item that `audit` cannot read is a finding of its own. It is never missing, and it hides no other item."""
 
-from __future__ import annotations
-
 from unittest import mock
 
 import pytest

@@ -1,7 +1,5 @@
 """`audit` rests on children and on the ControlPlane, because a tenant writes the orders on its own cluster."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """What the doctor, `explain` and `pause` print about a delivered credential's expiry."""
 
-from __future__ import annotations
-
 import io
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """`rotate --now` reports that all older credentials are revoked only if that is true."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from unittest import mock

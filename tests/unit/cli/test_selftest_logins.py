@@ -1,7 +1,5 @@
 """The selftest counts a credential as ended only if Keystone itself refuses it."""
 
-from __future__ import annotations
-
 import json
 import threading
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """The advice that depends on the installation or on the order. tests/e2e/outages runs the commands."""
 
-from __future__ import annotations
-
 import re
 from types import SimpleNamespace
 from unittest.mock import AsyncMock

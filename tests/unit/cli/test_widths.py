@@ -1,7 +1,5 @@
 """Output on narrow terminals."""
 
-from __future__ import annotations
-
 import io
 
 import pytest

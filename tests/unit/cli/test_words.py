@@ -1,7 +1,5 @@
 """Formatting of lists, children's messages, reconciliations and remedies. These tests need no stack."""
 
-from __future__ import annotations
-
 import base64
 import importlib
 import io

@@ -1,7 +1,5 @@
 """promtool checks that every alert fires on a fault and is silent otherwise."""
 
-from __future__ import annotations
-
 import shutil
 from collections import defaultdict
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Static checks of the YAML under deploy/: it parses, has descriptions and requests few rights."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

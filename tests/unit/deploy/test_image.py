@@ -1,7 +1,5 @@
 """The image installs the locked dependencies, and the wheel. `make test-pods` builds and runs it."""
 
-from __future__ import annotations
-
 import importlib.metadata
 import re
 import subprocess
@@ -70,6 +68,10 @@ def test_image_has_an_unprivileged_user_with_the_variables_that_its_programs_nee
     assert [line for line in DOCKERFILE if line.startswith("USER ")] == ["USER 65532:65532"]
     variables = [each for line in DOCKERFILE if line.startswith("ENV ") for each in line.split()]
     assert {"USER", "HOME", "TMPDIR"} <= {each.partition("=")[0] for each in variables}
+
+
+def test_image_has_the_python_that_the_tests_pin() -> None:
+    assert f"ARG BASE=python:{(ROOT / '.python-version').read_text().strip()}-slim-trixie" in DOCKERFILE
 
 
 def test_the_image_has_the_temporal_that_the_tests_pin() -> None:

@@ -1,7 +1,5 @@
 """Compares the Kustomize component with the registry, and builds overlays with it."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 

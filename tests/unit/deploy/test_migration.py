@@ -1,7 +1,5 @@
 """The values and the commands of docs/cobaltcore.md."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """The bootstrap against a real OpenBao of its own: no cluster is needed, only that the server is there."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """OpenBao's desired configuration as data: names, grants and isolation. These tests need no server."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,9 +1,8 @@
 """The charts as `make dist` packages them and as Flux hands them to Helm, and their labels."""
 
-from __future__ import annotations
-
 import re
 import shutil
+import subprocess
 import tarfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,7 +11,6 @@ from typing import Any
 import pytest
 
 from deploy import dist
-from tests.support.archives import unpack
 from tests.support.deploy import argo
 from tests.support.deploy.chart_values import EVERYTHING, PLANES, SOME
 from tests.support.deploy.helm import ACCESS, NEEDED, PRODUCT, STANDALONE, Helm, Object, merged, named
@@ -84,7 +82,8 @@ def test_chart_with_broken_symlinks_is_refused_with_a_remedy(
 
 @pytest.mark.parametrize("missing", ["files/alerts.yaml", "files/dashboard.json", "files/rights.yaml", "files/crds"])
 def test_a_chart_that_lacks_a_file_names_it(helm: Helm, release: Path, missing: str, tmp_path: Path) -> None:
-    unpack(package(release, PRODUCT), tmp_path, without=f"c5c3-orders/{missing}")
+    left_out = f"--exclude=c5c3-orders/{missing}"
+    subprocess.run(["tar", left_out, "-xzf", package(release, PRODUCT), "-C", tmp_path], check=True)
     assert f"the chart has no {missing}," in helm.refusal("template", tmp_path / "c5c3-orders", values=EVERYTHING)
 
 

@@ -1,7 +1,5 @@
 """Both charts install the roles for people with the labels that aggregate them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

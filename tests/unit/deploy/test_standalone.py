@@ -1,7 +1,5 @@
 """Without `temporal.address` the chart renders one pod, which runs both programs and its own Temporal."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

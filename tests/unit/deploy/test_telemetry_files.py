@@ -1,7 +1,5 @@
 """Alerts, runbook, dashboard and metric list agree: every alert has an entry and every name is documented."""
 
-from __future__ import annotations
-
 import json
 import re
 

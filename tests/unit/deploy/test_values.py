@@ -1,7 +1,5 @@
 """Compares the chart's values with the programs' settings, the rights and the kinds."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """The generated tables contain the definitions and settings in full."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

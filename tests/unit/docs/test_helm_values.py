@@ -1,7 +1,5 @@
 """The Helm values reference matches the values.yaml of each chart."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

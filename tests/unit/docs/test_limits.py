@@ -1,7 +1,5 @@
 """The tests that are expected to fail agree with the manual's known issues. Marks are read from the source."""
 
-from __future__ import annotations
-
 import ast
 from functools import cache
 from typing import NamedTuple

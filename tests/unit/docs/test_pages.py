@@ -1,7 +1,5 @@
 """The pages are consistent: links resolve, examples are marked, and the build has no warnings."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

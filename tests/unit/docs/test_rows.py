@@ -1,7 +1,5 @@
 """The `row` marks of the tests agree with tests/rows.md. Marks are read from the source, so no test is imported."""
 
-from __future__ import annotations
-
 import ast
 import re
 from functools import cache

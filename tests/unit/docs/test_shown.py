@@ -1,7 +1,5 @@
 """The comparison of a page's output ignores what differs between two runs, and nothing else."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

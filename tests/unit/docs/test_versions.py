@@ -1,7 +1,5 @@
 """docs/versions.md agrees with the doctor, the charts and the pinned programs."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

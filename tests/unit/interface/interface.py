@@ -4,8 +4,6 @@ At a release, store it: `python -m tests.unit.interface.interface > tests/unit/i
 Metrics are read from their page, which a test on the whole stack compares with what the programs serve.
 """
 
-from __future__ import annotations
-
 import importlib
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Everything that the previous release offered is still there. The stored list is never edited."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.support.upgrades.installing import PREVIOUS

@@ -1,7 +1,5 @@
 """The counts and the table are right before anything is measured with them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The report of `make scale`, and a rehearsal of its measurements."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.scale.report import Figure, report

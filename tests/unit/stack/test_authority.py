@@ -1,7 +1,5 @@
 """An instance's certificates are kept while valid, and reissued when they would not be trusted."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

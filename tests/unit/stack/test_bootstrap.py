@@ -56,7 +56,7 @@ def publish(index, name, version):
 def test_make_installs_the_lock_and_the_indexs_own_certifi_without_ensurepip(python, tmp_path):
     checkout, index = tmp_path / "my checkout", tmp_path / "index"
     checkout.mkdir()
-    for name in ("Makefile", "deploy"):
+    for name in ("Makefile", ".python-version", "deploy"):
         (checkout / name).symlink_to(ROOT / name)
     (checkout / "requirements.lock").write_text(publish(index, "locked", "1.0"))
     publish(index, "certifi", "2099.1.1")
@@ -88,3 +88,15 @@ def test_folder_that_is_no_virtual_environment_is_not_emptied(tmp_path):
     assert os.listdir(tmp_path) == ["README.md"]
     assert made.returncode == 1
     assert "is not a virtual environment" in made.stderr
+
+
+def test_environment_of_another_python_version_is_replaced(tmp_path):
+    (tmp_path / "bin").mkdir()
+    for name in ("pyvenv.cfg", "bin/python", "bin/pip", "bin/pip3.11"):
+        (tmp_path / name).touch()
+    assert run(sys.executable, "-m", "deploy.local.bootstrap", tmp_path).returncode == 0
+    assert run(tmp_path / "bin/python", "--version").stdout == run(sys.executable, "--version").stdout
+
+    (tmp_path / "kept").touch()
+    assert run(sys.executable, "-m", "deploy.local.bootstrap", tmp_path).returncode == 0
+    assert (tmp_path / "kept").exists()

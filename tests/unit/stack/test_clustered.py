@@ -1,7 +1,5 @@
 """What decides that an instance is clustered, and what an ordinary one does without."""
 
-from __future__ import annotations
-
 import pytest
 
 from deploy.local import stack, topology

@@ -1,7 +1,5 @@
 """The demo's first credential waits for no build that it does not need, and the demo ends with the backup on."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import AsyncMock

@@ -1,7 +1,5 @@
 """The settings that replace the stack's K-ORC."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

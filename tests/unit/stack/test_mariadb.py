@@ -1,7 +1,5 @@
 """The command and the variables of the stack's MariaDB."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Ports of an instance: chosen once, kept, never another instance's."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

@@ -64,6 +64,13 @@ def test_forecast_covers_the_measured_first_builds(
     assert all(int(fast) <= minutes <= int(slow) for minutes in measured_minutes)
 
 
+async def test_another_python_is_named_before_anything_is_fetched(machine, monkeypatch, tmp_path):
+    monkeypatch.setattr(preflight, "get_python_version", lambda: "3.99")
+    with pytest.raises(PartError, match=r"Keystone needs Python 3\.\d+, and .venv has 3\.99"):
+        await check()
+    assert not (tmp_path / "home").exists()
+
+
 async def test_make_test_names_a_missing_mariadb_before_anything_else_runs(machine, monkeypatch):
     monkeypatch.setattr(run, "run_checks", None)
     (failure,) = (await run.run_phases(QUICK, checks=True, keep_going=False)).failed

@@ -1,7 +1,5 @@
 """Processes of an instance: found again, never confused with someone else's, ended with their children."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """The cluster's names as they are reached on this machine."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Start and stop order of parts, adoption and replacement of processes, and failure reports."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

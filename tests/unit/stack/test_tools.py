@@ -1,7 +1,5 @@
 """Where the stack takes `temporal` and `kubectl` from."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from dataclasses import replace

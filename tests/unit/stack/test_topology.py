@@ -1,7 +1,5 @@
 """An instance's choice of its MariaDB."""
 
-from __future__ import annotations
-
 import pytest
 
 from deploy.local import topology

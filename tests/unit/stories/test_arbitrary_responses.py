@@ -1,7 +1,5 @@
 """Whatever a target cluster returns, `revoke` ends its tenant's access, and other tenants stay served."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from random import Random

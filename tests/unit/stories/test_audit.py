@@ -1,7 +1,5 @@
 """`c5c3-orders audit` on Ready orders in memory. Each test changes several things, because its story takes a while."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """While OpenBao is sealed, a new credential waits for its backup only as long as the delivered one is usable."""
 
-from __future__ import annotations
-
 import asyncio
 
 from activities.api.kinds import SECRET

@@ -1,7 +1,5 @@
 """The reported expiry follows the delivered Secret, and a healthy order never needs a warning."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """A namespace that is force-deleted while Keystone is down: its orders stay, and every update of them fails."""
 
-from __future__ import annotations
-
 import logging
 
 import pytest

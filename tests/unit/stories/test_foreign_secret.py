@@ -1,7 +1,5 @@
 """A Secret that the delivery refuses to write is not deleted with the order either."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

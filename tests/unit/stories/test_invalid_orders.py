@@ -1,7 +1,5 @@
 """An order that breaks the rules of its CRD is frozen, and can still be restored or deleted."""
 
-from __future__ import annotations
-
 import json
 from copy import deepcopy
 from unittest import mock

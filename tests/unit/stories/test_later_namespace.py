@@ -1,7 +1,5 @@
 """What an order has left returns to its own namespace, and to a later one of that name only by `hand-over`."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from copy import deepcopy

@@ -5,8 +5,6 @@ The mark's reason is the first cell of a row under "Known issues" in docs/limits
 Once a case is fixed, delete its row and its entry, and move its lines to `KNOWN`.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.fakes.rules import V3_PRE

@@ -1,7 +1,5 @@
 """A deleted order that was Ready blocks the deletion of its user, project and role only until its access is revoked."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import suppress

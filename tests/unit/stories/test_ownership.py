@@ -4,8 +4,6 @@ The seeds count up from zero, and none is skipped. `make explore` tries fresh on
 `KNOWN` once it is fixed, or else into `test_limits.py`.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A tenant's padded status and copied UID reach neither Temporal nor another tenant."""
 
-from __future__ import annotations
-
 from activities.api.kinds import EVENT, KEYSTONE_PROJECT, SECRET
 from tests.support.runner import Runner
 from tests.support.stories import targets

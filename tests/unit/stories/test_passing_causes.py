@@ -1,7 +1,5 @@
 """Failures whose cause passes by itself, and after which no person has to touch the order."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from activities.api.kinds import KORC_DOMAIN, KORC_REGION, SECRET

@@ -1,7 +1,5 @@
 """A mistake in a ControlPlane affects only its own orders, grants nothing, and blocks no teardown or `revoke`."""
 
-from __future__ import annotations
-
 import json
 from copy import deepcopy
 from random import Random

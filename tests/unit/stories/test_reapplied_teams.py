@@ -1,7 +1,5 @@
 """Which orders hold a team's deletion: not those that are applied during it, but a credential that is still in use."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.kinds import SECRET

@@ -1,7 +1,5 @@
 """Orders recover soon after an outage, although the fake K-ORC's pauses have grown to 1,000 seconds."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

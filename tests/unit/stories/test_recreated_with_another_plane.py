@@ -1,7 +1,5 @@
 """An order that is created again with another `controlPlaneRef` still belongs to its children's ControlPlane."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.controlplane import PAUSED

@@ -1,7 +1,5 @@
 """Orders of every kind on a target cluster that is renamed, registered twice, or copied by another cluster."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from copy import deepcopy
 from unittest import mock

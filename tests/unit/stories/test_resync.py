@@ -1,7 +1,5 @@
 """A resync asks Keystone for changes by hand: the product's activities against the fakes."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

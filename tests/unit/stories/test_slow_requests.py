@@ -1,7 +1,5 @@
 """Orders make progress while every request is slow. Each test runs in memory, on the virtual clock."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace

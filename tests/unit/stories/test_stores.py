@@ -1,7 +1,5 @@
 """A secret store is deleted or fails under External Secrets 2.9, and two orders want the same Secret."""
 
-from __future__ import annotations
-
 from activities.api.kinds import PUSH_SECRET, SECRET_STORE
 from activities.api.openbao import TENANT_STORE
 from activities.api.order import OrderRef

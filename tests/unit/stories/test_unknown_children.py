@@ -1,7 +1,5 @@
 """Children and fields of a newer CobaltCore, which the product neither serves nor removes."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """`revoke`, `audit` and `doctor` while the API server fails to list one kind of children."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from unittest import mock
 

@@ -4,8 +4,6 @@ The story's first tenant is the victim. `Inventory` checks after every turn that
 no malformed value has reached another system. `stories.intruders` has the random stories about this.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from functools import cache

@@ -1,7 +1,5 @@
 """One order of every kind with a credential lives through a year of outages and lockouts, on its default schedule."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

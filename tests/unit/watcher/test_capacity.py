@@ -1,7 +1,5 @@
 """The watcher remembers a limited amount of one tenant's objects, however many it receives."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

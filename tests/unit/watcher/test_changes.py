@@ -1,7 +1,5 @@
 """Exactly the fields that a decision reads count as changes."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable
 from typing import Any

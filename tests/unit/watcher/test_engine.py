@@ -1,7 +1,5 @@
 """The whole active replica, with scripted API servers and a recording signaller."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

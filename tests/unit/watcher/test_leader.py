@@ -1,7 +1,5 @@
 """One of two replicas leads; the other takes over when it dies, when it gives up, and when it is cut off."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.support import clock

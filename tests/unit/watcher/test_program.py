@@ -1,7 +1,5 @@
 """`python -m watcher` as a process: it reports errors in one sentence and waits for its cluster."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Callable
 from pathlib import Path

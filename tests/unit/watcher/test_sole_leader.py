@@ -1,7 +1,5 @@
 """Which Lease `run` takes, and that it stops before another process can take its own."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The start checks of `run` during an outage of the API server, and beside an installation in another namespace."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

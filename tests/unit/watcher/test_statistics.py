@@ -1,7 +1,5 @@
 """Counts of orders by state, with bounded label values, and of orphaned children."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from typing import Any

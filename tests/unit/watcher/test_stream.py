@@ -1,7 +1,5 @@
 """Streams against a server that reproduces known failures of API servers and proxies."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """The start of the programs while the API server fails to list one kind of children."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

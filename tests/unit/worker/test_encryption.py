@@ -1,7 +1,5 @@
 """Keys and payload encryption. If a payload cannot be decrypted, the error names the key file needed."""
 
-from __future__ import annotations
-
 import base64
 import os
 from pathlib import Path

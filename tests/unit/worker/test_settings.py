@@ -1,7 +1,5 @@
 """An invalid setting gives a helpful sentence that names it and contains no secret."""
 
-from __future__ import annotations
-
 import base64
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """When an order is reconciled next, without a Temporal server."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -4,8 +4,6 @@ Every request includes a new value of `RESYNC_REQUESTED`. Its record in the stat
 request. `activities.api.requests` explains why a request may be written again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from collections.abc import AsyncIterator, Mapping

@@ -4,8 +4,6 @@ It writes the namespace's current UID into their records, and then requests a re
 cluster's response supplies only that UID. The management cluster's Leases decide which records get it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """`c5c3-orders pause` and `unpause`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

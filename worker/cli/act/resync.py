@@ -1,7 +1,5 @@
 """`c5c3-orders resync`: requests a reconciliation and a check in Keystone, and shows the result."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import suppress

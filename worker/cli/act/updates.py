@@ -1,9 +1,7 @@
 """Sends requests as Temporal's signals and updates, if the user names its address and cannot annotate the order."""
 
-from __future__ import annotations
-
 from datetime import UTC
-from typing import Any, TypeVar
+from typing import Any
 
 from temporalio.client import Client, WorkflowUpdateFailedError, WorkflowUpdateRPCTimeoutOrCancelledError
 from temporalio.service import RPCError, RPCStatusCode
@@ -14,8 +12,6 @@ from worker.cli.cluster.clients import CliClients
 from worker.cli.cluster.orders import age
 from worker.cli.explain import runs
 from worker.cli.output.errors import CommandError
-
-Response = TypeVar("Response")
 
 
 async def signal_resync(clients: CliClients, ref: OrderRef) -> None:
@@ -28,7 +24,7 @@ async def signal_resync(clients: CliClients, ref: OrderRef) -> None:
         raise
 
 
-async def update(
+async def update[Response](
     clients: CliClients, ref: OrderRef, name: str, result_type: type[Response], seconds: float
 ) -> Response:
     client = await clients.temporal()
@@ -37,7 +33,7 @@ async def update(
         async with timeout_with_progress("a worker to respond", seconds):
             result: Response = await handle.execute_update(name, result_type=result_type)
             return result
-    except (TimeoutError, WorkflowUpdateRPCTimeoutOrCancelledError):
+    except TimeoutError, WorkflowUpdateRPCTimeoutOrCancelledError:
         raise CommandError(await _no_answer_message(client, clients.settings.task_queue, ref, seconds)) from None
     except WorkflowUpdateFailedError as error:
         raise CommandError(getattr(error.cause, "message", None) or str(error.cause)) from None

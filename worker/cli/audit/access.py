@@ -1,7 +1,5 @@
 """Compares the ordered roles and application credentials with the access that Keystone grants."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 

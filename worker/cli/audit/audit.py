@@ -1,7 +1,5 @@
 """`c5c3-orders audit`: runs the comparisons, and prints the report."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Compares one ControlPlane's children with its Keystone."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from shlex import quote
 

@@ -1,7 +1,5 @@
 """Checks OpenBao's database connections."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shlex

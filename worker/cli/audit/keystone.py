@@ -6,14 +6,11 @@ names a deleted project. The few names that a finding needs are read one by one.
 If the request for one item fails, `KeystoneState.unread` records that, and the other items are still read.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from functools import partial
-from typing import TypeVar
 
 from activities.api.naming import keystone_name_key
 from worker.cli.audit.keystone_state import (
@@ -29,8 +26,6 @@ from worker.cli.keystone import login
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError, ListTruncated, Row, for_each
 from worker.cli.output.errors import CommandError
-
-T = TypeVar("T")
 
 _KEYS = "EC2 and TOTP credentials"
 _LOGIN_TYPES = ("ec2", "totp")
@@ -89,7 +84,7 @@ def read_state(lister: KeystoneLister, to_read: ResourcesToRead, *, has_password
     return state
 
 
-def _read_each(
+def _read_each[T](
     ids: Collection[str], read_one: Callable[[str], T], state: KeystoneState, resource_type: str, part: str = ""
 ) -> dict[str, T]:
     """Returns the results of `read_one` by id. An id whose request fails is left out, and added to `state.unread`."""

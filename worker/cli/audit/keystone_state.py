@@ -1,7 +1,5 @@
 """What the audit asks Keystone for, and what it has read."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto

@@ -4,8 +4,6 @@ A namespace's backups are in the mount that its secret store names. A role is in
 from it belongs to an order. The order's status does not count, because a tenant can write it on a target cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Compares the projects' limits in Nova, Cinder and Neutron with the quotas of their namespace assignments."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from contextlib import closing

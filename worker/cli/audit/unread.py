@@ -1,7 +1,5 @@
 """Reports each item that Keystone has failed to return, with the orders that it concerns."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from urllib.parse import quote

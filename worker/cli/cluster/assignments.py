@@ -1,7 +1,5 @@
 """Finds likely mistakes in namespace assignments and their quotas."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex
@@ -50,7 +48,7 @@ async def _existing_namespaces(clusters: Clusters, plane: ControlPlane, prefix: 
     subject = qualified_namespace(prefix, cluster)
     try:
         listed = await (await clusters.get(cluster)).list(NAMESPACE, metadata_only=True)
-    except (ClusterError, BadKubeconfig, UnregisteredCluster):
+    except ClusterError, BadKubeconfig, UnregisteredCluster:
         # This is normal for a target cluster, whose registration has no permission to list namespaces.
         advice = f"To see which existing namespaces match {subject}, run `kubectl get namespaces`"
         return runs_elsewhere(f"{advice} on cluster {cluster}") if cluster else f"{advice} on the management cluster"

@@ -1,7 +1,5 @@
 """A command's connections to the clusters and to Temporal."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import getpass
@@ -231,5 +229,5 @@ class CliClients:
 def _local_user_name() -> str:
     try:
         return getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return str(os.getuid())

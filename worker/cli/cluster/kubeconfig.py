@@ -3,8 +3,6 @@
 They are trusted, so unlike a registration's kubeconfig they may use plugins and local files.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path
@@ -75,7 +73,7 @@ def merge_files(paths: str) -> dict[str, Any] | None:
                 ]
             if current := content.get("current-context"):
                 result.setdefault("current-context", current)
-        except (AttributeError, TypeError):
+        except AttributeError, TypeError:
             raise BadKubeconfig(f"the kubeconfig {file} cannot be read: a name, path or plugin is malformed") from None
     return result or None
 

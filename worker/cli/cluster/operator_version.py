@@ -1,7 +1,5 @@
 """Reads the operator's version from the watcher's Lease, for `c5c3-orders version`."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Lists and finds orders across clusters."""
 
-from __future__ import annotations
-
 import asyncio
 import difflib
 from collections.abc import Sequence

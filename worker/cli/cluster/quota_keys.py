@@ -4,8 +4,6 @@ Only a service knows all of its keys, because Cinder's volume types and Neutron'
 resembles none of the common ones is accepted.
 """
 
-from __future__ import annotations
-
 import difflib
 import re
 

@@ -1,13 +1,11 @@
 """The reads of the clusters that several commands share."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from activities.api.child import Child
 from activities.api.controlplane import ControlPlane, parse_plane
@@ -27,7 +25,6 @@ from activities.keystone.projects import override_name
 # -- shared reads ------------------------------------------------------------------------------------------------------
 # Reads of the clusters that several commands share.
 
-T = TypeVar("T")
 _AT_ONCE = 6
 
 
@@ -51,7 +48,7 @@ class InvalidPlane(NamedTuple):
         return f"correct or remove that field in the manifest of ControlPlane {self.key}"
 
 
-async def in_batches(requests: Iterable[Awaitable[T]]) -> list[T]:
+async def in_batches[T](requests: Iterable[Awaitable[T]]) -> list[T]:
     """Awaits the requests a few at a time, and returns their results. Hundreds at once would time out."""
     results: list[T] = []
     pending = iter(requests)

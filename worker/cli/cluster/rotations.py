@@ -1,7 +1,5 @@
 """Reads what `Ready` does not show: a credential's dates, its expiry, and a rotation that is still pending."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Checks the spec of each ControlPlane for mistakes."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Check results. A check that could not run is distinguished from one that failed."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from enum import Enum
 

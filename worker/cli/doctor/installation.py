@@ -1,7 +1,5 @@
 """Checks the installation on the management cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

@@ -6,8 +6,6 @@ check therefore causes no false alarm.
 The advice is never to delete the children, because only the order's teardown also revokes their credentials.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -266,7 +264,7 @@ async def _may_be_on_renamed_cluster(clusters: Clusters, resource: Kind, ref: Or
             if is_successor and await (await clusters.get(name)).get(resource, ref.namespace, ref.name):
                 return True
         claims = await clusters.management.list(LEASE, labels=ownership_labels(ref))
-    except (ClusterError, BadKubeconfig, UnregisteredCluster):
+    except ClusterError, BadKubeconfig, UnregisteredCluster:
         # Assume that the order still exists, so that the doctor never advises a deletion without proof.
         return True
     return any(holder_identity(claim) != ref.workflow_id for claim in claims["items"])

@@ -1,7 +1,5 @@
 """Checks the permissions of the operator and of tenants."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import product

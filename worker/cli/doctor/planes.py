@@ -1,7 +1,5 @@
 """Checks the ControlPlanes."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shlex

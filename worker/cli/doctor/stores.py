@@ -3,8 +3,6 @@
 The health request to OpenBao has no token or client certificate, so it may be declined.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Sequence
@@ -214,7 +212,7 @@ def _report_closed_connection(server: str, error: Exception) -> Check:
 def _parse_version(body: str) -> str:
     try:
         return str(json.loads(body)["version"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return ""
 
 

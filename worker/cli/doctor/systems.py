@@ -4,8 +4,6 @@ An absent one is a failure only if a plane admits an order that needs it. A tena
 that its plane refuses would not be helped by installing anything.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 

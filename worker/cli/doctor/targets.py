@@ -4,8 +4,6 @@ The checks log in with the registration's kubeconfig, so they review the caller'
 have other network access than the caller, so the watcher lists the clusters that it cannot watch on its Lease.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Workers are tested with a query, because Temporal's list of pollers can be minut
 then polls again, which distinguishes it from the stopped workers on that list.
 """
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The doctor for a tenant, who can read only the orders of a namespace, and cannot reach Temporal."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 

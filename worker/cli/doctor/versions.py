@@ -4,8 +4,6 @@ Kubernetes, Temporal and OpenBao report their own versions. Operators are recogn
 No check here fails: an unsupported version may work, and an unknown version may be a supported one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

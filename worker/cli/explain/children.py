@@ -3,8 +3,6 @@
 Only the metadata of Secrets is requested, and only the holder of a claim is shown.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Prints the report of `explain`, one section after the other."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 

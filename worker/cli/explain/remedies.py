@@ -1,7 +1,5 @@
 """The meaning and the remedy of each reason, read from `remedies.yaml`. docs/reasons.md is generated from it too."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass, field

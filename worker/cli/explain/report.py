@@ -4,8 +4,6 @@ A part that cannot be read is reported in `unread`, and the other parts are stil
 Temporal never decides the exit code.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import nullcontext
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 Histories are decoded with the client's converter, so encrypted payloads are readable too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any

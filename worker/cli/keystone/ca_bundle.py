@@ -5,8 +5,6 @@ large for that. So one request goes to each address that K-ORC uses, the login's
 the chain that it has verified. The part of that chain that came from the bundle is kept.
 """
 
-from __future__ import annotations
-
 import re
 import ssl
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds the admin's credential as `openstack` does."""
 
-from __future__ import annotations
-
 import argparse
 import getpass
 import json
@@ -221,7 +219,7 @@ def _load_cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
         # Cut the values from the error message, because it may quote the settings, including the password.
         without_values = str(error).partition("{")[0].removesuffix(" at: ")
         raise CommandError(f"the cloud's settings cannot be used: {without_values}") from None
-    except (AttributeError, IndexError, KeyError, TypeError, ValueError):
+    except AttributeError, IndexError, KeyError, TypeError, ValueError:
         raise CommandError("clouds.yaml or secure.yaml does not have the structure that `openstack` expects") from None
     cloud.config.update(secrets)
 

@@ -9,19 +9,16 @@ A caller may continue after a failed request. So that an outage does not cost a 
 no further request is sent after several in a row have failed like one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 from keystoneauth1.exceptions import ClientException
 from keystoneauth1.session import Session
 
 Row = dict[str, Any]
-T = TypeVar("T")
 
 _PAGED = ("/projects", "/users", "/groups")
 _LIMIT = "1000"
@@ -151,7 +148,7 @@ class KeystoneLister:
         return body
 
 
-def for_each(ids: Collection[str], read: Callable[[str], T]) -> dict[str, T]:
+def for_each[T](ids: Collection[str], read: Callable[[str], T]) -> dict[str, T]:
     """Calls `read` for each id, a few at a time, and returns the results by id. Raises the first error."""
     with ThreadPoolExecutor(_AT_ONCE) as pool:
         return dict(zip(ids, pool.map(read, ids), strict=True))

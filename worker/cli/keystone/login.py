@@ -1,7 +1,5 @@
 """Logs in once, and takes the names and the region of a plane from the token."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -109,7 +107,7 @@ def seems_to_be_in_ldap(session: Session, cloud: AdminCloud, admin: AdminIdentit
         query = {"domain_id": admin.project_domain_id, "limit": "1"}
         try:
             user_id = session.get(f"{cloud.auth_url}/users", params=query).json()["users"][0]["id"]
-        except (exceptions.ClientException, ValueError, LookupError):
+        except exceptions.ClientException, ValueError, LookupError:
             return False
     return not is_in_database(user_id)
 
@@ -128,7 +126,7 @@ def can_become_inactive(session: Session, cloud: AdminCloud, user_id: str) -> bo
         return False
     try:
         options = session.get(f"{cloud.auth_url}/users/{user_id}").json()["user"]["options"]
-    except (exceptions.ClientException, ValueError, LookupError):
+    except exceptions.ClientException, ValueError, LookupError:
         return True
     return not options.get("ignore_user_inactivity")
 
@@ -181,7 +179,7 @@ def connect(cloud: AdminCloud, seconds: float = _SECONDS) -> tuple[Session, Acce
         raise CommandError(
             f"authentication at {url} returned HTTP {error.http_status}: check the Keystone URL"
         ) from None
-    except (exceptions.ClientException, KeyError):
+    except exceptions.ClientException, KeyError:
         raise CommandError(f"authentication at {url} returned no token: check the Keystone URL") from None
 
 

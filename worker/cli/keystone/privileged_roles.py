@@ -1,7 +1,5 @@
 """The Keystone roles whose permissions reach beyond the project on which they are granted."""
 
-from __future__ import annotations
-
 from activities.api.naming import keystone_name_key
 
 _PRIVILEGED = ("admin", "service")

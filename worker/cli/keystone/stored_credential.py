@@ -1,7 +1,5 @@
 """Reads what a plane has stored: the login that was probed last, and the Secret with which K-ORC logs in."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, closing, contextmanager
@@ -74,5 +72,5 @@ def _entry(data: dict[str, bytes], cloud_name: str) -> dict[str, object]:
         return dict(yaml.load(data[DOCUMENT], LimitedLoader)["clouds"][cloud_name])
     except TooComplex as error:
         raise CommandError(f"the clouds.yaml in the credential Secret {error}") from None
-    except (yaml.YAMLError, KeyError, TypeError, ValueError):
+    except yaml.YAMLError, KeyError, TypeError, ValueError:
         raise CommandError(f"the credential Secret has no clouds.yaml with the cloud {cloud_name!r}") from None

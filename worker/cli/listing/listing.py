@@ -1,7 +1,5 @@
 """`c5c3-orders list` and `get`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress

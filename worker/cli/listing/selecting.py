@@ -1,7 +1,5 @@
 """Finds the orders of a `Selection`, for `list` and `wait`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from activities.api import gates

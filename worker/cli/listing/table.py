@@ -4,8 +4,6 @@ A narrow terminal gets the first of `_LAYOUTS` that fits. A message that does no
 stands below it. Names are never cut, because people copy them into commands.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

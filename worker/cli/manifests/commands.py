@@ -1,7 +1,5 @@
 """The options of `install` and `new`."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """`new service --env` and `--deployment`: the workload of an OpenStack service."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

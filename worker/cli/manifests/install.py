@@ -4,8 +4,6 @@ Objects that may be deleted after the last order get the label `LABELS`, by whic
 The planes' namespaces lack it. So do the guard's policy and its idle binding, which have to stay (see their file).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from copy import deepcopy
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Writes YAML that kubectl reads correctly, and reads the cluster if there is one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

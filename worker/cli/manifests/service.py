@@ -1,7 +1,5 @@
 """`new service`: the orders that an OpenStack service needs."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """`new team`: prints the orders that a team needs for its first login."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The errors that end a command, and the text of messages."""
 
-from __future__ import annotations
-
 import html
 import json
 import re
@@ -39,7 +37,7 @@ def _json_error_text(body: str) -> str:
         answer, end = json.JSONDecoder().raw_decode(body)
         error = answer["error"]
         text = ": ".join(error[key] for key in ("title", "message") if error.get(key))
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:
         return body
     return text + body[end:].lstrip("\n") if text else body
 

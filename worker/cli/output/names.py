@@ -1,7 +1,5 @@
 """Formats namespaces and lists of names for messages."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 

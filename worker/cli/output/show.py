@@ -5,8 +5,6 @@ that is longer than a line is left to the terminal. Nothing is wrapped in a pipe
 Text from a cluster is never interpreted as markup or control sequences.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """`plane assign` and `plane unassign`."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import re

@@ -1,7 +1,5 @@
 """Edits a plane's lists of namespaces and its quota URLs. Entries stay plain dicts, so that unknown fields survive."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from copy import deepcopy

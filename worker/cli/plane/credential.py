@@ -4,8 +4,6 @@ A password is stored as it is, and the ControlPlane's spec has the user and the 
 application credential, or a user and a project in different domains, so those are stored as a whole `clouds.yaml`.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 
@@ -38,7 +36,7 @@ def with_auth_url(text: str, cloud_name: str, url: str) -> str:
             node = {name.value: value for name, value in node.value}[key]
     except TooComplex as error:
         raise CommandError(f"the stored clouds.yaml {error}. Add --credential to replace it") from None
-    except (yaml.YAMLError, AttributeError, KeyError, TypeError, ValueError):
+    except yaml.YAMLError, AttributeError, KeyError, TypeError, ValueError:
         # The parser's error is dropped, because it may quote the password.
         raise CommandError(
             f"the ControlPlane's Secret has no clouds.yaml with an auth_url for the cloud {cloud_name!r}. Add"

@@ -3,8 +3,6 @@
 A `project` argument is a name in `projectQuotas`. An empty one stands for the entry's own `quotas`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from shlex import quote
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """The subcommands of `c5c3-orders plane` and their options."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -6,8 +6,6 @@ Applying a plane replaces its list of assignments as a whole. So the command war
 the output lacks, and adds them with `--keep-assigned`. The same applies to their quotas, and to `quotaEndpoints`.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from collections.abc import Mapping, Sequence

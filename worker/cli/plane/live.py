@@ -1,7 +1,5 @@
 """Reads a live ControlPlane for the commands that edit it, and detects the tools that would undo an edit."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from activities.api.kinds import CONTROL_PLANE

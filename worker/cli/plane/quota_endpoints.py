@@ -7,8 +7,6 @@ objects are on the management cluster for every ControlPlane and target cluster,
 A service that a KeystoneService has registered is accepted, because its namespace may request any role anyway.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Sequence

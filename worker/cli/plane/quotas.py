@@ -4,8 +4,6 @@ A quota is written as `SERVICE.KEY=LIMIT`. Cinder has keys that end with the nam
 any character. So the service ends at the first dot, and the limit starts after the last equals sign.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Checks the roles that a namespace is to be allowed."""
 
-from __future__ import annotations
-
 import asyncio
 import difflib
 from collections.abc import Iterable, Sequence
@@ -72,7 +70,7 @@ def _describe_missing_roles(session: Session, auth_url: str, roles: Sequence[str
         # Request each role by name, because Keystone may truncate the full list.
         unknown = [role for role in roles if role not in listed(name=role)]
         known = listed() if unknown else []
-    except (ClientException, ValueError, KeyError):
+    except ClientException, ValueError, KeyError:
         print_stderr("warning: the roles were not checked, because listing roles in Keystone failed")
         return ""
     if not unknown:

@@ -4,8 +4,6 @@ These values are spread over the ControlPlane's spec and its Secrets, and have t
 `_PlaneUpdate`, and writes those that differ. The operator probes the result before K-ORC or a tenant receives it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64encode
 from contextlib import closing

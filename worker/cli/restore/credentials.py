@@ -4,8 +4,6 @@ Nothing in the backup leads to them, and K-ORC cannot list them, so they would o
 them like any previous generation (`activities.keystone.logins.generations`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The result of `after-restore`, its text, and the progress display."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

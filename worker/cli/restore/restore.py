@@ -1,7 +1,5 @@
 """`c5c3-orders after-restore`."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Finds what `revoke` would act on."""
 
-from __future__ import annotations
-
 import asyncio
 import difflib
 from collections.abc import Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ A request is a Lease in the plane's namespace. It stays, so the worker carries i
 an interruption. A request that fails in one namespace does not stop those in the others.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 import sys

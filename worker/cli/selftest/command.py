@@ -1,7 +1,5 @@
 """The options of `selftest`."""
 
-from __future__ import annotations
-
 import click
 from click import Context, Option
 

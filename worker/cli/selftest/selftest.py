@@ -3,8 +3,6 @@
 A failure or a signal ends the test early, but the team is deleted in any case. Only a second signal ends that.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import time

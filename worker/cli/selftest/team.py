@@ -1,7 +1,5 @@
 """The orders of one self-test, and the test of their credentials."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time

@@ -4,8 +4,6 @@ An object that was probably meant as an order is an error, because `wait` would 
 An error never quotes a file, because manifests may contain Secrets.
 """
 
-from __future__ import annotations
-
 import difflib
 import json
 import re
@@ -206,7 +204,7 @@ class _MissingSeparator(Exception):
 class _LenientComposer(LimitedComposer):
     """Accepts a repeated anchor, as kubectl does. It also replaces libyaml's composer, which deep nesting crashes."""
 
-    def compose_node(self: Any, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
+    def compose_node(self: Any, parent: yaml.Node | None, index: Any) -> yaml.Node:
         if not self.check_event(yaml.AliasEvent):
             self.anchors.pop(self.peek_event().anchor, None)
         return super().compose_node(parent, index)

@@ -1,7 +1,5 @@
 """Polls orders until they reach a goal. For named orders it needs only the right to get them, and no Temporal."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

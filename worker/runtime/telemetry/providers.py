@@ -1,7 +1,5 @@
 """Metrics behind /metrics, spans to an optional collector, and JSON logs."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

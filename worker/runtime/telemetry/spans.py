@@ -1,7 +1,5 @@
 """Exports spans over OTLP. A collector outage is logged once instead of once per batch."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 

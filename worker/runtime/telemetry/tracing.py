@@ -4,8 +4,6 @@ Each step opens its span in the worker with the signal as remote parent, so no s
 forwards a header (see `tracing_workflow`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta

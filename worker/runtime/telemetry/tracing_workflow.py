@@ -4,8 +4,6 @@ It creates no span, because a workflow's span would stay open for months. It imp
 library, because it is replayed and the tests run it in the sandbox.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Any, NoReturn

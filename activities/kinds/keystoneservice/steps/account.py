@@ -3,8 +3,6 @@
 A password is generated or read within one step, and leaves that step only by a write to a Secret.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The catalog step of a KeystoneService. `activities.kinds.keystoneservice.blocks` makes its decisions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from os_service_types import ServiceTypes

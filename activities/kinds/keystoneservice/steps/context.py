@@ -1,7 +1,5 @@
 """The step context of a KeystoneService."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Delivers the credential of a KeystoneService. `activities.kinds.keystoneservice.publish` makes the decisions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """The step context of a MariaDBDatabase, and the helpers that its steps share."""
 
-from __future__ import annotations
-
 import logging
 import time
 import uuid

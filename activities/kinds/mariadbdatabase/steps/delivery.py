@@ -1,7 +1,5 @@
 """Copies the credential that External Secrets has fetched into the Secret beside a MariaDBDatabase."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

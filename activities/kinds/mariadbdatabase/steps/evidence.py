@@ -1,7 +1,5 @@
 """Finds a MariaDBDatabase's schema, server and users in its children, its claim and its teardown's record."""
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The provisioning step of a MariaDBDatabase."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Revokes the users of a MariaDBDatabase and closes their connections, for a teardown, a lockout and `rotate --now`."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Sequence

@@ -1,7 +1,5 @@
 """Finds the schema of a deleted MariaDBDatabase, drops it, and releases or keeps its claim."""
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from dataclasses import dataclass

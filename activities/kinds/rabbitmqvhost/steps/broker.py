@@ -1,7 +1,5 @@
 """Finds an order's RabbitMQ broker, and queries its vhost and users."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
@@ -66,7 +64,7 @@ def certificate_in(own_secret: Object | None, clients_secret: Object | None) -> 
 def _parse_certificates(pem: str) -> list[x509.Certificate]:
     try:
         return x509.load_pem_x509_certificates(pem.encode())
-    except (ValueError, x509.InvalidVersion):
+    except ValueError, x509.InvalidVersion:
         return []
 
 
@@ -76,7 +74,7 @@ def _has_signed(bundle: str, chain: list[x509.Certificate]) -> bool:
         for certificate in chain:
             try:
                 certificate.verify_directly_issued_by(issuer)
-            except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+            except ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm:
                 continue
             return True
     return False
@@ -88,7 +86,7 @@ def _host_names(certificate: x509.Certificate) -> tuple[str, ...]:
         alternatives = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
         alternatives = x509.SubjectAlternativeName([])
-    except (ValueError, x509.DuplicateExtension):
+    except ValueError, x509.DuplicateExtension:
         return ()
     hosts = alternatives.get_values_for_type(x509.DNSName)
     addresses = [str(address) for address in alternatives.get_values_for_type(x509.IPAddress)]

@@ -1,11 +1,8 @@
 """Reads the order's children, and drives a decision that also depends on the broker's answers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TypeVar
 
 from activities.api.children import ChildManifests, parse_generation
 from activities.api.controlplane import ControlPlane
@@ -21,8 +18,6 @@ from activities.engine.projection import DecisionWithWrites, Projection
 from activities.kinds.rabbitmqvhost import bus
 from activities.kinds.rabbitmqvhost.bus import BrokerReport
 from activities.kinds.rabbitmqvhost.topology import KINDS, Topology, cluster_of
-
-D = TypeVar("D", bound=DecisionWithWrites)
 
 _MOST_ROUNDS = 8
 _PAUSE_SECONDS = 0.4
@@ -49,7 +44,7 @@ async def read(ctx: StepContext, projection: Projection) -> Topology:
     return Topology(children, bus.cluster_name(ctx.inputs.plane), ctx.inputs.ref)
 
 
-async def converge(
+async def converge[D: DecisionWithWrites](
     ctx: StepContext,
     projection: Projection,
     fetch_report: Callable[[], Awaitable[BrokerReport]],
@@ -76,7 +71,9 @@ async def converge(
     return decide(await fetch_report(), projection.observed)
 
 
-async def _drive(projection: Projection, known_children: set[ObjectKey], decide: Callable[[Observed], D]) -> D:
+async def _drive[D: DecisionWithWrites](
+    projection: Projection, known_children: set[ObjectKey], decide: Callable[[Observed], D]
+) -> D:
     """Drives the decision until a User or the Vhost disappears.
 
     `known_children` are the children when the broker was asked.

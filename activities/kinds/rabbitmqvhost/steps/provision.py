@@ -1,7 +1,5 @@
 """The steps of a RabbitMQVhost, and its rotation."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

@@ -4,8 +4,6 @@ The record's Lease lacks the order's labels, so it outlasts the order. A teardow
 vhost. Its own label lets a ControlPlane in another namespace find it, if that reaches the broker at the same URL.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """KeystoneApplicationCredential: its prerequisites and its generations."""
 
-from __future__ import annotations
-
 import logging
 import re
 from datetime import datetime

@@ -4,8 +4,6 @@ K-ORC adopts by name, so the risk arises when both probes find nothing. The test
 one step at each of its writes in turn.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """A project's gates: which orders are served, how a refusal is reported, and that it stops all changes."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, SECRET

@@ -1,7 +1,5 @@
 """The cause of each reason of a project, on a real API server with a fake K-ORC."""
 
-from __future__ import annotations
-
 import dataclasses
 import time
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A project's quotas, with fakes of K-ORC and of the OpenStack services."""
 
-from __future__ import annotations
-
 import json
 import logging
 import re

@@ -3,8 +3,6 @@
 K-ORC deletes a resource by name if it has no id, so a child without an id is the dangerous case.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An order without a `deletionPolicy` retains a project that is in use."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

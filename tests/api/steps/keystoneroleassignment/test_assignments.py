@@ -1,7 +1,5 @@
 """KeystoneRoleAssignment: consent, references, duplicates and K-ORC's results."""
 
-from __future__ import annotations
-
 import uuid
 
 import pytest

@@ -1,7 +1,5 @@
 """A team's new orders run side by side, and a role goes by the child of a user that has no status yet."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

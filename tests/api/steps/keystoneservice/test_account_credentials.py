@@ -1,7 +1,5 @@
 """KeystoneService: the schedule of an account, its type of credential, and the namespaces of built-in services."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """An account on a real API server: failed requests, races and limits. The decisions are tested without a cluster."""
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from collections.abc import AsyncIterator
 from typing import Any

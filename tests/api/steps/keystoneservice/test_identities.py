@@ -1,7 +1,5 @@
 """A block is removed and re-added between reconciliations, on a real API server with K-ORC's own rules."""
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64decode
 from datetime import timedelta

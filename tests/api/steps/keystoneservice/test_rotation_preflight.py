@@ -1,7 +1,5 @@
 """The fetch before a rotation: old proofs, and a delivery that needs repairs first."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.kinds import EXTERNAL_SECRET

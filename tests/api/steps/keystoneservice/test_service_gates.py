@@ -1,7 +1,5 @@
 """A KeystoneService's gates: which orders are served, how a refusal is reported, and that it stops all changes."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from copy import deepcopy

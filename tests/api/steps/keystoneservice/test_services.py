@@ -1,7 +1,5 @@
 """A whole KeystoneService on a real API server: ownership marks, teardown, cost and migration."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from base64 import b64decode, b64encode
@@ -792,5 +790,5 @@ def _included(live: Any, wanted: Any) -> bool:
     if isinstance(wanted, dict):
         return isinstance(live, dict) and all(key in live and _included(live[key], wanted[key]) for key in wanted)
     if isinstance(wanted, list):
-        return isinstance(live, list) and len(live) == len(wanted) and all(map(_included, live, wanted))
+        return isinstance(live, list) and len(live) == len(wanted) and all(map(_included, live, wanted, strict=True))
     return bool(live == wanted)

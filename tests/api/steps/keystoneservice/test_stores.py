@@ -1,7 +1,5 @@
 """When a pushed password is given up: only if the store that holds it is certainly gone."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.child import Child

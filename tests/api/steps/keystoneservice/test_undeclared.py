@@ -1,7 +1,5 @@
 """Undeclared objects with a KeystoneService's labels, restored from a backup or written by a tenant."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.kinds import EXTERNAL_SECRET, KEYSTONE_SERVICE, KORC_ROLE, KORC_USER, PUSH_SECRET, SECRET

@@ -1,7 +1,5 @@
 """KeystoneUser: its waits, its claim and its schedule."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from datetime import datetime

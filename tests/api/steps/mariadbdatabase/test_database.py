@@ -1,7 +1,5 @@
 """A database's steps on a real API server: gates, refusals, and which objects are written where."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from base64 import b64encode

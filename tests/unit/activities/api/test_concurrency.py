@@ -1,7 +1,5 @@
 """Both blocks of a reconciliation run to completion. The first failure becomes its result."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

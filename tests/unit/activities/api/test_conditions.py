@@ -1,7 +1,5 @@
 """A status patch contains only differences. The transition time changes only when a condition flips."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

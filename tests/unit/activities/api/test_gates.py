@@ -1,7 +1,5 @@
 """The gates, their order, and the information that they reveal to a tenant."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

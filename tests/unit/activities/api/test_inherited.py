@@ -1,7 +1,5 @@
 """An order's metadata is part of every step's input, so its size is limited."""
 
-from __future__ import annotations
-
 from activities.api.inherited import InheritedMetadata
 from activities.api.order import OrderRef
 from activities.api.payloads import ObservedOrder

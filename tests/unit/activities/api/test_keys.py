@@ -4,8 +4,6 @@ The tables have a function for each key and each matcher, whose parameters are t
 case. `test_naming.py` checks the exact values of stored names.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from types import SimpleNamespace

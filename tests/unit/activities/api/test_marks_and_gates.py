@@ -1,7 +1,5 @@
 """Which objects count as an order's own, and which orders and ControlPlanes may be reconciled."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 

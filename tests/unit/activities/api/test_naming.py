@@ -1,7 +1,5 @@
 """Naming rules. Expected values are computed independently of the product."""
 
-from __future__ import annotations
-
 import hashlib
 import unicodedata
 

@@ -1,7 +1,5 @@
 """Ownership of an object, and whether an apply would change it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """How a ControlPlane with unknown keys or invalid values is parsed, and what the watcher and doctor make of it."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

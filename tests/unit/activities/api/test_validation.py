@@ -1,7 +1,5 @@
 """The models repeat the rules of the CRDs, and return only valid values."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

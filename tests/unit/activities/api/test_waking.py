@@ -1,7 +1,5 @@
 """Which children of the topology operator, mariadb-operator and External Secrets are woken."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

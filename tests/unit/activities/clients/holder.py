@@ -3,8 +3,6 @@
 An audit hook prints every file that the process opens for writing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

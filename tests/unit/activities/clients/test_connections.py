@@ -1,7 +1,5 @@
 """Connections to an API server use the environment's proxy and only the kubeconfig's identity."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from collections.abc import AsyncIterator

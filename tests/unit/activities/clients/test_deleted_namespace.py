@@ -1,7 +1,5 @@
 """A denied request on a target cluster means "absent" only if the namespace itself returns 404."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 
 import pytest

@@ -3,8 +3,6 @@
 Files are searched by content, so the test does not depend on a list of likely names.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

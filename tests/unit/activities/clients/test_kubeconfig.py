@@ -1,7 +1,5 @@
 """Kubeconfigs and registrations are understood as people write them, or refused with the field's name."""
 
-from __future__ import annotations
-
 import base64
 import json
 import ssl

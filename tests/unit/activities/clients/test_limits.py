@@ -1,7 +1,5 @@
 """Every response of an API server has limits, and no valid object exceeds them."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -3,8 +3,6 @@
 These tests cover responses that a real OpenBao would not give. tests/e2e uses the real one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import os

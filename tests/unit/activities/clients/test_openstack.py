@@ -1,7 +1,5 @@
 """The worker's OpenStack client, against a fake server."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import replace

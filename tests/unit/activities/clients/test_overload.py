@@ -1,7 +1,5 @@
 """A cluster's client obeys Retry-After, and has no limit of watches."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from datetime import timedelta

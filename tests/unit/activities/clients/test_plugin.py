@@ -1,7 +1,5 @@
 """Login plugins: their input, their output, and who sees their prompts."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """A shared read is never older than the moment that its caller names."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A rejected login and an untrusted certificate make the client read its source again."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

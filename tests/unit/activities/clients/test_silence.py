@@ -1,7 +1,5 @@
 """API servers that accept a request and do not answer, or not to the end."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from pathlib import Path

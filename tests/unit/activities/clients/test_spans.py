@@ -1,7 +1,5 @@
 """Which requests get a span, and which spans are errors."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from unittest.mock import Mock

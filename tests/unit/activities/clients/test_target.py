@@ -1,7 +1,5 @@
 """A target cluster's client returns only validated objects."""
 
-from __future__ import annotations
-
 from random import Random
 from unittest.mock import AsyncMock
 

@@ -1,7 +1,5 @@
 """Steps share one watch, and each receives the events that a watch of its own would deliver."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The rule that decides when a delivered credential's expiry calls for a warning."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

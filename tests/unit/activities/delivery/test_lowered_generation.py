@@ -1,7 +1,5 @@
 """A declared generation is a minimum. Lowering it, as `helm rollback` does, never lowers the live one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

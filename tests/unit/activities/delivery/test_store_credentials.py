@@ -1,7 +1,5 @@
 """Finds the objects with which a secret store authenticates."""
 
-from __future__ import annotations
-
 from activities.api.kinds import SECRET, SERVICE_ACCOUNT
 from activities.api.openbao import tenant_store
 from activities.delivery.removal import credentials_of

@@ -1,7 +1,5 @@
 """Admission finds an order's claim and lockout under each name of its cluster, and under no other."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import nullcontext
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A cluster with several names: what counts as evidence, which name serves an order, and which owns its children."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import contextmanager
 from pathlib import Path

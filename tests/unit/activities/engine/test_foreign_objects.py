@@ -1,7 +1,5 @@
 """A step reads an object before it writes under that name, so that a foreign object stays unchanged."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from unittest import mock

@@ -1,7 +1,5 @@
 """When the write guard starts and what ends it. These tests need no server."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """The duration and error metrics as Prometheus reads them: names, labels, buckets and which outcomes are errors."""
 
-from __future__ import annotations
-
 import pytest
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
@@ -60,7 +58,7 @@ def test_expected_outcomes_are_timed_but_not_counted_as_errors(told: Told, error
         with instrument(DECLARED["KeystoneProjectProvision"]):
             if error:
                 raise error
-    except (StepObsolete, ApplicationError):
+    except StepObsolete, ApplicationError:
         pass
     assert change.errors == 0
     assert change(f"{DURATION}_count", sub_reconciler="KeystoneProjectProvision") == 1

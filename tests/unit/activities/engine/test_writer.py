@@ -3,8 +3,6 @@
 mypy rejects a write through a step's clients. These tests close the ways around that, such as a cast.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A step writes only under its guard, and only to the order's own objects as it has read them."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import nullcontext
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """An order neither adopts a foreign resource in Keystone, nor overwrites an administrator's change."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from activities.api.child import Child

@@ -1,7 +1,5 @@
 """Keystone credentials are rotated once, delivered only if they work, and removed with their backups."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from unittest import mock

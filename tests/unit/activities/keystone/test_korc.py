@@ -1,7 +1,5 @@
 """The interpretation of K-ORC's conditions, case by case."""
 
-from __future__ import annotations
-
 import hashlib
 from datetime import timedelta
 from typing import Any

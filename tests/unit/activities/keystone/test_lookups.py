@@ -1,7 +1,5 @@
 """A resource counts as gone only after an empty probe and a prompt proof that Keystone answers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from types import SimpleNamespace

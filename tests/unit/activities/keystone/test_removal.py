@@ -1,7 +1,5 @@
 """Deleting a K-ORC child removes the order's own resource and no other, and a revocation is confirmed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

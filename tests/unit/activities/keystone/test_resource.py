@@ -1,7 +1,5 @@
 """Throughout a child's life, K-ORC can match only the order's own Keystone resource."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Names, manifests, documents and schedules of users, role assignments and application credentials."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """A lockout disables all that the order has created and nothing else. An undo enables only that again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Lockouts and revocations cover every order, and finish in unusual states."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from unittest.mock import Mock
 

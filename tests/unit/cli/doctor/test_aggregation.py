@@ -1,7 +1,5 @@
 """The doctor's warning about ClusterRoles that let tenants write the objects of other operators."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from types import SimpleNamespace

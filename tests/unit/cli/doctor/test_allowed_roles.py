@@ -1,7 +1,5 @@
 """The doctor's warning about `admin` and `service` in a ControlPlane's `allowedRoles`."""
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

@@ -1,7 +1,5 @@
 """The doctor's checks of a broker's users and nodes, against local servers that answer like its management API."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """The doctor's question for an alarm, put to a local server that answers as RabbitMQ's management API does."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 import pytest

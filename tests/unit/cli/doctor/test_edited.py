@@ -1,7 +1,5 @@
 """The doctor finds from the children what an edited order on a target cluster no longer shows."""
 
-from __future__ import annotations
-
 from activities.api.kinds import KORC_SERVICE
 from activities.api.naming import ownership_labels
 from tests.support.registry import REGISTRY

@@ -1,7 +1,5 @@
 """An error for one item is a result of its own, and the doctor still checks the other items."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """The doctor's finding for an order that is gone and has left its children behind."""
 
-from __future__ import annotations
-
 from activities.api.kinds import LEASE, SECRET
 from activities.api.naming import ownership_labels
 from activities.api.order import OrderRef

@@ -1,7 +1,5 @@
 """The doctor's health check of OpenBao, behind a proxy and with a required client certificate."""
 
-from __future__ import annotations
-
 import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer as Server

@@ -1,7 +1,5 @@
 """The doctor's check of the admission policy that protected orders rely on."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 

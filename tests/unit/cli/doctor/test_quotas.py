@@ -1,7 +1,5 @@
 """The doctor's checks of quotas. tests/unit/cli/plane/test_quotas.py runs the command that it suggests."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.controlplane import ControlPlane, parse_plane

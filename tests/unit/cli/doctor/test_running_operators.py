@@ -1,7 +1,5 @@
 """What the doctor and `after-restore` find out about the operators that run in a cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from unittest import mock

@@ -1,7 +1,5 @@
 """The doctor's warning about a ControlPlane's misspelt fields, which the API server accepts."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

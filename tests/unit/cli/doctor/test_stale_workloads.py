@@ -1,7 +1,5 @@
 """What `doctor` reports about containers with a replaced credential. tests/pods has real pods."""
 
-from __future__ import annotations
-
 import shlex
 from datetime import UTC, datetime, timedelta
 from itertools import count

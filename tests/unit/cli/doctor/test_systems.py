@@ -1,7 +1,5 @@
 """The doctor fails for what the installation lacks, and not for a tenant's mistakes."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """The doctor's checks of a target cluster that is registered for single namespaces."""
 
-from __future__ import annotations
-
 import base64
 
 import pytest

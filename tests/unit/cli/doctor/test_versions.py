@@ -1,7 +1,5 @@
 """How the doctor compares versions, and reads OpenBao's."""
 
-from __future__ import annotations
-
 import asyncio
 from importlib import metadata, resources
 from pathlib import Path

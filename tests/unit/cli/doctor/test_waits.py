@@ -1,7 +1,5 @@
 """The doctor's warnings about orders that wait for Keystone or for a rotation, and the exit code of `rotate`."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

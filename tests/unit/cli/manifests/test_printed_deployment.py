@@ -1,7 +1,5 @@
 """What `new service --deployment` prints. tests/pods runs it."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 from click.testing import CliRunner

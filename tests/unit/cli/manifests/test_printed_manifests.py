@@ -1,7 +1,5 @@
 """What `install` and `new` print."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

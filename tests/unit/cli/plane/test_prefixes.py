@@ -1,7 +1,5 @@
 """`plane`, `revoke` and `doctor` with namespaces that are assigned by a prefix."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """`--quota` on an API server in memory. tests/e2e/outages/test_quota_commands.py uses the real Keystone."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

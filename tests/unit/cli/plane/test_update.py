@@ -1,7 +1,5 @@
 """`plane update` on an API server in memory. tests/e2e/outages/test_plane_update.py uses the real Keystone."""
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64decode, b64encode
 from dataclasses import replace

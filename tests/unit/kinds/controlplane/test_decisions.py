@@ -1,7 +1,5 @@
 """A ControlPlane changes only its own objects, and gives K-ORC only an admin credential that has passed a probe."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

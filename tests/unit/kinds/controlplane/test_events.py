@@ -1,7 +1,5 @@
 """An edit of a plane signals exactly the orders that it changes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The faults of a ControlPlane that no order reports: the watcher's metrics, the doctor and the log show them."""
 
-from __future__ import annotations
-
 import logging
 from datetime import UTC, datetime
 from types import SimpleNamespace

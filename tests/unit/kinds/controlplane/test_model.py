@@ -1,7 +1,5 @@
 """Parsing a full upstream ControlPlane and a minimal one."""
 
-from __future__ import annotations
-
 import pytest
 from pydantic import ValidationError
 

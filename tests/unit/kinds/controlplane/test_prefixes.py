@@ -1,7 +1,5 @@
 """Exactly one namespace assignment applies to a namespace."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.controlplane import ControlPlane, parse_plane_for_namespace

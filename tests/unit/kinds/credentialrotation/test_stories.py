@@ -1,7 +1,5 @@
 """A CredentialRotation's step in memory, with the fake K-ORC on the virtual clock."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext, suppress
 from unittest import mock
 

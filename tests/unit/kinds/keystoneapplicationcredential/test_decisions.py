@@ -1,7 +1,5 @@
 """An application credential is issued only if that is allowed, stays while clients need it, and is then revoked."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 from types import SimpleNamespace

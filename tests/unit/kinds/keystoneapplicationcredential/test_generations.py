@@ -1,7 +1,5 @@
 """The generations of an application credential, in chosen situations and after random events."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """A user's login that Keystone refuses while an application credential has to be made."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

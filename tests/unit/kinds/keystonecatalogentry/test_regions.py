@@ -1,7 +1,5 @@
 """The endpoints of catalog entries and services under a K-ORC with regions, which the stack lacks."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

@@ -1,7 +1,5 @@
 """A KeystoneCatalogEntry's step in memory, with the fake K-ORC on the virtual clock."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.kinds import KORC_ENDPOINT, KORC_SERVICE

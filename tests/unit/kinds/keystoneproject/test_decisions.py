@@ -1,7 +1,5 @@
 """Every branch of the decision for a KeystoneProject."""
 
-from __future__ import annotations
-
 import unicodedata
 from dataclasses import replace
 from datetime import timedelta

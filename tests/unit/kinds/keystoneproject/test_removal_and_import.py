@@ -1,7 +1,5 @@
 """A project is deleted only if its order asks for that, and is imported only if the ControlPlane allows it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A role is granted only under the order's claim, and is revoked only if no other order has it."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Every branch of the decision for a KeystoneService's account block."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any

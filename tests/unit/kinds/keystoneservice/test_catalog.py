@@ -1,7 +1,5 @@
 """Every branch of the decision for a KeystoneService's catalog block."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

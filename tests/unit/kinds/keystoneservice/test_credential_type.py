@@ -1,7 +1,5 @@
 """After a change of `credentialType`, the previous credential ends with its grace period, or with `rotate --now`."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Password delivery: exact keys, paths, annotations and bytes."""
 
-from __future__ import annotations
-
 import hashlib
 
 import pytest

@@ -1,7 +1,5 @@
 """Events that signal KeystoneServices: how a child's order is identified, and which events are irrelevant."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.kinds import (

@@ -1,7 +1,5 @@
 """Registration gates: who may register, the conditions of both blocks, and the effect on sweeping."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

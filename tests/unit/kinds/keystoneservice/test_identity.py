@@ -1,7 +1,5 @@
 """Detects children of a former identity, after a block was removed and re-added between reconciliations."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

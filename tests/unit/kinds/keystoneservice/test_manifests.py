@@ -1,7 +1,5 @@
 """A KeystoneService's names and children. Expected values are computed independently of the product."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A KeystoneService and a KeystoneCatalogEntry change and delete only what they have created."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Every branch of the decision that delivers the service's Secret."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """The keys that `spec.secret` adds to a KeystoneService's delivered Secret."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 
 import pytest

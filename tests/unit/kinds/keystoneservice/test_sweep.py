@@ -1,7 +1,5 @@
 """Removal of a KeystoneService's children: selection, order and the probes that come first."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """A password is replaced when it must be, and only if clients can receive the next one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

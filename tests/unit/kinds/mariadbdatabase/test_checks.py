@@ -1,7 +1,5 @@
 """The routine check of a Ready database's user and schema, when OpenBao fails in the middle of it."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

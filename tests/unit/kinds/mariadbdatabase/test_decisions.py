@@ -1,7 +1,5 @@
 """Pure tests of a MariaDBDatabase's names, grants, delivery and decisions."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Events that signal MariaDBDatabases, from objects beside the plane, Keystone and the order."""
 
-from __future__ import annotations
-
 from itertools import count
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A MariaDBDatabase keeps its schema and users consistent through pauses, losses and a deleted ControlPlane."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import nullcontext
 from dataclasses import replace

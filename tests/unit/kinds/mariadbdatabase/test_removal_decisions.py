@@ -1,7 +1,5 @@
 """A schema is dropped only if it is the order's and the policy says so, and a revoked user is not delivered."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from activities.api.address import Address

@@ -1,7 +1,5 @@
 """The removal of a MariaDBDatabase ends all access, also without its ControlPlane or its server."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from dataclasses import replace
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """The removal of a MariaDBDatabase drops only its own schema, and changes only its own claim."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import nullcontext, suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The end of a database's access on a MariaDB with several servers. Each runs in memory."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

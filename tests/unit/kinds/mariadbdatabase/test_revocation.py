@@ -1,7 +1,5 @@
 """The end of a database's access, when a system refuses or another order has the schema. Each runs in memory."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

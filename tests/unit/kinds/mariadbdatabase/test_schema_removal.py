@@ -1,7 +1,5 @@
 """Whether a deleted order's schema is dropped and its name is released, for every combination of the conditions."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

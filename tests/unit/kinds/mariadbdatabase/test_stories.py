@@ -1,7 +1,5 @@
 """Stories of databases that once failed. Each runs in memory, on a virtual clock."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """A RabbitMQVhost's steps with the TLS settings and secret backends of a RabbitmqCluster."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.kinds import RABBITMQ_CLUSTER, SECRET

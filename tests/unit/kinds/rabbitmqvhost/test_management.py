@@ -1,7 +1,5 @@
 """`spec.managementAccess` sets and removes the tag `management` on every user of a vhost."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.kinds import BROKER_USER, RABBITMQ_CLUSTER

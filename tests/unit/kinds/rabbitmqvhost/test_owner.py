@@ -1,7 +1,5 @@
 """A vhost stays with its order, even if another order has the same hash."""
 
-from __future__ import annotations
-
 import asyncio
 from copy import deepcopy
 

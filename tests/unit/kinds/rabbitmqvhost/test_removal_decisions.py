@@ -1,7 +1,5 @@
 """A vhost follows its deletion policy, and a broker user is deleted once it is revoked or provably unused."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any

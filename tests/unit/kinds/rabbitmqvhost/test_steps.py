@@ -1,7 +1,5 @@
 """A RabbitMQVhost revokes all of its users, and checks the address that it delivers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 from unittest import mock

@@ -1,7 +1,5 @@
 """A RabbitMQVhost's steps in memory, with the fake broker and topology operator on the virtual clock."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest import mock
 

@@ -1,7 +1,5 @@
 """A RabbitMQVhost on a target cluster, whose administrator writes its status and its Secret."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from unittest import mock
 

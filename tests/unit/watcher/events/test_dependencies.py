@@ -1,7 +1,5 @@
 """An order that waits for a dependency is signalled when an event or a probe finds it available."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from itertools import pairwise
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A status that a tenant has written causes no work for a ControlPlane, and none for other tenants' orders."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from datetime import UTC, datetime

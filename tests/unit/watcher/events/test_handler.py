@@ -1,7 +1,5 @@
 """Which orders an event signals, depending on its cluster and on earlier events."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.kinds import (

@@ -1,7 +1,5 @@
 """An order's event signals the orders that it concerns, and none of their neighbours."""
 
-from __future__ import annotations
-
 import pytest
 
 from activities.api.gates import AwaitedDependency

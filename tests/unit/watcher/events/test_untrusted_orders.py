@@ -1,7 +1,5 @@
 """A target cluster can send any order. The watcher signals it, and keeps working for all others."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

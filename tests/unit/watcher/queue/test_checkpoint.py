@@ -1,7 +1,5 @@
 """A start signals only the Ready orders that changed meanwhile. Another release signals all, the changed ones first."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """When the watcher signals a lockout's run, and the orders that the lockout concerns."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime
 

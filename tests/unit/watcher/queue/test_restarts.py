@@ -1,7 +1,5 @@
 """The pace at which stuck runs are restarted, and the end of `run` beside a Temporal that hangs."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The periodic resync and the signal for an overdue date, with the real event handlers on a virtual clock."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """When the orders of a team are signalled: the event handlers and the work queue together, on a virtual clock."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """The work queue signals promptly, coalesces, limits, and keeps a signal until Temporal accepts it."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator
