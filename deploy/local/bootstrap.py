@@ -14,15 +14,14 @@ from deploy.local.environment import INTERRUPTED
 from deploy.local.part import PartError, home
 from deploy.local.provide import debian
 
-_REMEDY = (
-    "install the Python modules venv and ensurepip (on Debian: python3-venv), or select another Python with PYTHON="
-)
+_VERSION = sysconfig.get_python_version()
+_REMEDY = f"install the modules venv and ensurepip (on Debian: python{_VERSION}-venv), or set PYTHON= to another Python"
 
 
 async def create(folder: Path) -> None:
     """Keeps a working environment of this Python version, and replaces any other."""
     python = folder / "bin" / "python"
-    if python.exists() and (folder / "bin" / f"pip{sysconfig.get_python_version()}").exists():
+    if python.exists() and (folder / "bin" / f"pip{_VERSION}").exists():
         return
     if any(folder.glob("*")) and not (folder / "pyvenv.cfg").exists():  # --clear would delete its files
         raise PartError(f"{folder} is not a virtual environment: move it away, and run this again")

@@ -1,10 +1,12 @@
 """The Makefile's first step, on a Python without ensurepip and with a package index of the test's own."""
 
+import ensurepip
 import hashlib
 import os
 import shutil
 import subprocess
 import sys
+import sysconfig
 import zipfile
 from pathlib import Path
 
@@ -52,8 +54,11 @@ def publish(index, name, version):
     return f"{name}=={version} --hash=sha256:{hashlib.sha256(file.read_bytes()).hexdigest()}\n"
 
 
-@pytest.mark.skipif(not debian.is_available(), reason="only Debian and its derivatives leave ensurepip out")
 def test_make_installs_the_lock_and_the_indexs_own_certifi_without_ensurepip(python, tmp_path):
+    """The package python3-pip-whl suits only its distribution's Python, so this Python's wheel takes its place."""
+    package = debian.path(tmp_path / "home", f"pip-{sys.implementation.cache_tag}")
+    wheels = sysconfig.get_config_var("WHEEL_PKG_DIR") or Path(ensurepip.__file__).with_name("_bundled")
+    shutil.copytree(wheels, package / "usr/share/python-wheels")
     checkout, index = tmp_path / "my checkout", tmp_path / "index"
     checkout.mkdir()
     for name in ("Makefile", ".python-version", "deploy"):
@@ -62,7 +67,8 @@ def test_make_installs_the_lock_and_the_indexs_own_certifi_without_ensurepip(pyt
     publish(index, "certifi", "2099.1.1")
     run(python, "-m", "venv", checkout / ".venv")  # fails, and leaves half an environment
 
-    made = run("make", ".venv/ready", f"PYTHON={python}", cwd=checkout, PIP_INDEX_URL=index.as_uri())
+    variables = {"PIP_INDEX_URL": index.as_uri(), "C5C3_STACK_HOME": str(tmp_path / "home")}
+    made = run("make", ".venv/ready", f"PYTHON={python}", cwd=checkout, **variables)
     assert made.returncode == 0, made.stdout + made.stderr
     assert run(checkout / ".venv/bin/python", "-c", "import locked, certifi").stdout == "locked 1.0\ncertifi 2099.1.1\n"
 
