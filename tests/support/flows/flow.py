@@ -1,5 +1,6 @@
 """Drives one order's workflow: signals it, skips time and reads its history."""
 
+from contextlib import suppress
 from datetime import timedelta
 from typing import Any
 
@@ -11,7 +12,7 @@ from temporalio.client import WorkflowHandle
 from temporalio.common import RetryPolicy, WorkflowIDConflictPolicy
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError
-from temporalio.testing import WorkflowEnvironment
+from temporalio.testing import FastForwardInterruptedError, WorkflowEnvironment
 
 from activities.api import payloads, retries
 from activities.api.order import CHANGED, RESYNC
@@ -77,7 +78,8 @@ class Flow:
         If the time runs out while an activity runs, the server may skip on to the following timer. A test that counts
         polls or reconciliations therefore ends each skip well after the last of them.
         """
-        await self.env.fast_forward(self.handle, timedelta(**units))
+        with suppress(FastForwardInterruptedError):
+            await self.env.fast_forward(self.handle, timedelta(**units))
 
     async def outlive_earlier_runs(self) -> None:
         """Skips the time in which a teardown would wait for the steps of an earlier run.

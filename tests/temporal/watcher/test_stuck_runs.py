@@ -45,9 +45,9 @@ class Before(Idle):
         await asyncio.sleep(0.01)
 
 
-@workflow.defn(name="KeystoneProject", failure_exception_types=[workflow.NondeterminismError])
+@workflow.defn(name="KeystoneProject")
 class After(Idle):
-    """It cannot replay an update that `Before` has answered."""
+    """It cannot replay an update that `Before` has answered, and fails each task instead of the run."""
 
     @workflow.run
     async def run(self) -> None:
@@ -66,9 +66,9 @@ async def client():
         yield env.client
 
 
-def worker(client, queue, version):
-    runner = UnsandboxedWorkflowRunner()
-    return Worker(client, task_queue=queue, workflows=[version], workflow_runner=runner, max_cached_workflows=0)
+def worker(client, queue, version, **options):
+    options |= {"workflow_runner": UnsandboxedWorkflowRunner(), "max_cached_workflows": 0}
+    return Worker(client, task_queue=queue, workflows=[version], **options)
 
 
 async def start(client, queue, workflow_type, workflow_id, *, of_order=True):
@@ -114,6 +114,17 @@ async def test_stuck_runs_are_named_and_restarted_and_other_runs_are_left_alone(
         for each in others:
             run = await each.describe()
             assert (run.run_id, run.status) == (each.first_execution_run_id, WorkflowExecutionStatus.RUNNING)
+
+
+async def test_worker_fails_a_run_whose_update_it_cannot_replay(client):
+    """Older releases of the SDK left such a run stuck."""
+    async with worker(client, "replay", Before):
+        handle = await start(client, "replay", "KeystoneProject", ref("replay", "replay").workflow_id)
+        await handle.execute_update("resync_now")
+
+    async with worker(client, "replay", After, workflow_failure_exception_types=[workflow.NondeterminismError]):
+        await handle.signal("changed")
+        await until(handle.describe, lambda run: run.status == WorkflowExecutionStatus.FAILED)
 
 
 async def test_failing_task_that_now_waits_for_a_worker_is_not_terminated(client):
