@@ -341,6 +341,9 @@ def test_first_of_several_kubeconfigs_wins_and_paths_are_relative_to_each_file(t
     assert found["users"][0]["user"]["exec"]["command"] == str(tmp_path / "a" / "./login")
     assert found["clusters"][0]["cluster"]["certificate-authority"] == "/etc/ca.crt"
     assert kubeconfig.merge_files(f"{tmp_path}/none") is None
+    (tmp_path / "inaccessible").symlink_to("inaccessible")  # unlike a folder's mode, a loop also stops root
+    with pytest.raises(BadKubeconfig, match="inaccessible cannot be read"):
+        kubeconfig.merge_files(f"{tmp_path}/inaccessible:{tmp_path}/b/config")
     (tmp_path / "b" / "config").write_text("- not\n- one")
     with pytest.raises(BadKubeconfig, match="b/config cannot be read"):
         kubeconfig.merge_files(f"{tmp_path}/b/config")

@@ -60,7 +60,7 @@ def merge_files(paths: str) -> dict[str, Any] | None:
     files = [Path(os.path.expanduser(path)) for path in paths.split(os.pathsep) if path]
     result: dict[str, Any] = {}
     for file in files:
-        if not file.exists():
+        if _is_missing(file):
             continue
         try:
             content = read(file)
@@ -76,6 +76,15 @@ def merge_files(paths: str) -> dict[str, Any] | None:
         except AttributeError, TypeError:
             raise BadKubeconfig(f"the kubeconfig {file} cannot be read: a name, path or plugin is malformed") from None
     return result or None
+
+
+def _is_missing(file: Path) -> bool:
+    """`Path.exists` would also skip an inaccessible file, and so select the cluster of the next one."""
+    try:
+        file.stat()
+    except OSError as error:
+        return isinstance(error, FileNotFoundError | NotADirectoryError)
+    return False
 
 
 def _resolve_paths(fields: dict[str, Any], folder: Path) -> dict[str, Any]:
