@@ -92,9 +92,9 @@ class TestPrintedService:
             assert await real_stack.keystone.login_with(old_account["clouds.yaml"]) is None
 
             assert await usage(here, project) == TWO_CORES
-            new_user = (await proofs.delivered(here, DATABASE))["username"]
+            # External Secrets may fetch twice, so the Secret may have a later user than Placement has read.
+            (new_user,) = await connected_sql_users(here)
             assert new_user != old_user
-            assert await connected_sql_users(here) == {new_user}
 
     async def test_credential_with_access_rules_gets_200_and_401_as_they_say(self, real_stack, project):
         here = real_stack.stack
