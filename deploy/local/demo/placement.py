@@ -124,7 +124,8 @@ async def answer_the_team(console: Console, here: Stack) -> None:
         console.print("  Placement created its tables and started, configured only by the delivered Secrets")
         await allocate(here, project, cores=2)
         console.print(f"  its account allocated 2 cores for the project {PROJECT.name}, as Nova would")
-        usage = await openstack(here, clouds, f"resource usage show {project}")
+        # From 1.38 on, Placement groups the usage by consumer type.
+        usage = await openstack(here, clouds, f"--os-placement-api-version=1.29 resource usage show {project}")
     if usage != "VCPU 2":
         raise Surprise(f"Placement reports the usage {usage!r} instead of 2 cores")
     console.print(f"  as {CREDENTIAL.name}, through the catalog, `openstack resource usage show`: {usage}")

@@ -91,7 +91,8 @@ async def test_placement_runs_with_a_password_before_and_after_its_rotation(real
 
     async def usage():
         async with owner.serving("placement.wsgi.api"):
-            return (await owner.as_team(f"resource usage show {project} -f json")).strip()
+            command = f"--os-placement-api-version=1.29 resource usage show {project} -f json"
+            return (await owner.as_team(command)).strip()
 
     async with owner.service("placement", "--type placement --credential-type Password"):
         await owner.in_pod("placement-manage db sync")
