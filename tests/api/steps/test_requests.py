@@ -55,9 +55,11 @@ async def test_teardown_deletes_the_project_confirms_that_and_then_releases_the_
     print(len(asked), "requests:", *asked, sep="\n  ")
     assert removal.remaining == ()
     assert await world.find(ref) is None
-    assert [f"{one.verb} {one.resource}" for one in asked if one.verb in WRITES] == [
-        "patch projects", "delete projects",  # the record, and the project
-        "create domains", "create projects", "delete domains", "create domains",  # the search between two proofs
-        "delete projects", "delete domains", "delete projects",
-        "create events", "deletecollection leases", "update keystoneprojects",
-    ]  # fmt: skip
+    # The deletion of a proof conflicts if K-ORC has just written to it, and is then repeated with the other probes.
+    written = [f"{one.verb} {one.resource}" for one in asked if one.verb in WRITES and one.code != 409]
+    assert written[:2] == ["patch projects", "delete projects"]  # the record, and the project
+    confirming = written[2:-3]
+    searched = ["create domains", "create projects", "create domains"]  # the search between two proofs
+    assert [each for each in confirming if each.startswith("create")] == searched
+    assert sorted(confirming) == sorted([*searched, *["delete domains", "delete projects"] * 2])
+    assert written[-3:] == ["create events", "deletecollection leases", "update keystoneprojects"]
