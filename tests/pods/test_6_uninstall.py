@@ -36,15 +36,16 @@ def test_one_pod_takes_the_orders_back(cluster):
     cluster.doctor(f"{KUBECTL} exec deployment/c5c3-orders -- c5c3-orders doctor")
 
 
-def test_uninstall_is_refused_until_the_orders_are_deleted(cluster):
+async def test_uninstall_is_refused_until_the_orders_are_deleted(cluster):
     with pytest.raises(AssertionError, match="BackoffLimitExceeded"):
         cluster.helm("uninstall")
     assert "books" in cluster.sh(f"{KUBECTL} logs job/c5c3-orders-uninstall")
 
     cluster.sh("kubectl delete namespace books; kubectl delete controlplanes --all --all-namespaces")
     assert mariadb.execute(cluster.stack, ("SELECT User FROM mysql.user WHERE User LIKE 'v-%'", ())) == []
-    cluster.helm("uninstall", "--wait", "--cascade=foreground")
-    assert cluster.pods() == []
+    cluster.helm("uninstall")
+    # Even with --wait and --cascade=foreground, Helm 4 may return before the pods have ended.
+    await until(cluster.pods, lambda pods: not pods)
 
 
 async def test_release_with_a_wrong_image_tag_is_uninstalled_without_hooks(cluster):
