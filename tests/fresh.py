@@ -52,7 +52,7 @@ class Usage:
 
 
 def make_system(root: Path) -> None:
-    packages = "--include=make,git,ca-certificates"
+    packages = "--include=make,git,ca-certificates,netbase"  # netbase writes /etc/hosts
     subprocess.run([*UNSHARE, "mmdebstrap", "--variant=minbase", packages, "trixie", root], check=True)
     prefix = root / python.PREFIX.relative_to("/")
     python.install(prefix)
