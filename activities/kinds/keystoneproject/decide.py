@@ -400,7 +400,9 @@ def _managed_project(order: OrderRef, spec: KeystoneProjectSpec, children: Child
             scope=f"domain {plane.admin_domain!r}",
             remedy=remedy,
             remedy_if_claimed=(
-                f"This order resumes automatically if the other order and its project are deleted. {remedy}"
+                "This order resumes automatically if the other order and its project are deleted. For a new project,"
+                " order a different projectName. If the project's owner agrees to share it, set existing: true and ask"
+                f" the platform team to run `{command}`."
             ),
             remedy_if_renamed=projects.ACCEPT_RENAME,
             remedy_if_deleted="Delete this order and create it again.",

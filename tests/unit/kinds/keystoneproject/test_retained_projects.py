@@ -291,6 +291,7 @@ async def test_collision_with_another_order_advises_no_deletion_and_ends_with_th
     assert (reason, text.startswith("Another order has claimed project 'atlas'")) == ("ProjectCollision", True)
     advice = text.replace("if the other order and its project are deleted", "")
     assert not any(words in advice for words in ("delete", "earlier order", "one"))
+    assert "If the project's owner agrees to share it" in advice
 
     await removed(story)
     await story.turns(4, 1)  # far less than the two minutes for which a probe is trusted
