@@ -55,7 +55,7 @@ def validated_body(kind: Kind, raw: Object) -> Object:
 # An unreadable cluster or kind is reported with its error and does not stop the listing.
 
 _NO_STATUS = "no status yet; if this persists, the operator is not running or is not watching this namespace"
-_AWAITS_TURN = "no status yet; the orders that it refers to are reconciled first"
+_AWAITS_TURN = "no status yet; the orders that it refers to may be reconciled first"
 _LATE_TURN = (
     "no status yet; either the orders that it refers to are still being reconciled, or the operator is not running or"
     " is not watching this namespace"
