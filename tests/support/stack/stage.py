@@ -17,7 +17,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, Self
 
-from temporalio.client import Client, WorkflowExecution, WorkflowHandle
+from temporalio.client import Client, WorkflowExecution, WorkflowExecutionStatus, WorkflowHandle
 from temporalio.service import RPCError, RPCStatusCode
 
 from activities.api.requests import DELETION_PROTECTION
@@ -152,7 +152,16 @@ class Placed:
         return dict(await self.handle.query("describe", result_type=dict))
 
     async def resync(self) -> Object:
-        """Returns the result of a whole new reconciliation."""
+        """Returns the result of a whole new reconciliation.
+
+        If an upgrade terminates the run meanwhile, the update is repeated on the next run, as the manual advises.
+        """
+        try:
+            return dict(await self.handle.execute_update("resync_now", result_type=dict))
+        except RPCError as error:
+            if "aborted by closing workflow" not in error.message:
+                raise
+        await until(self.handle.describe, lambda run: run.status == WorkflowExecutionStatus.RUNNING)
         return dict(await self.handle.execute_update("resync_now", result_type=dict))
 
     async def update(self, name: str) -> Object:
