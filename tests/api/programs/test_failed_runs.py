@@ -1,15 +1,17 @@
-"""A run that cannot be replayed fails, and a new run starts automatically."""
+"""A run that cannot be replayed is closed, and a new run starts automatically."""
 
 import asyncio
 
 import pytest
 from temporalio import workflow
 from temporalio.client import WorkflowExecutionStatus
-from temporalio.worker import UnsandboxedWorkflowRunner, Worker
+from temporalio.common import WorkerDeploymentVersion
+from temporalio.worker import UnsandboxedWorkflowRunner, Worker, WorkerDeploymentConfig
 
 from activities.kinds.keystoneproject import reasons
 from tests.support.programs import Product
 from tests.support.waiting import until
+from worker.runtime.release import build_id
 
 
 @workflow.defn(name="KeystoneProject")
@@ -26,7 +28,12 @@ class Incompatible:
 
 
 @pytest.mark.row("T15")
-async def test_run_of_an_incompatible_version_fails_and_is_replaced_by_a_new_run(product: Product) -> None:
+@pytest.mark.parametrize(
+    ("build", "closed_as"),
+    [(build_id(), WorkflowExecutionStatus.FAILED), ("earlier", WorkflowExecutionStatus.TERMINATED)],
+    ids=["the same build", "another build"],
+)
+async def test_run_that_cannot_be_replayed_is_replaced_by_a_new_run(product: Product, build, closed_as) -> None:
     world = product.world
     await world.plane()
     await product.stop("worker")
@@ -34,7 +41,13 @@ async def test_run_of_an_incompatible_version_fails_and_is_replaced_by_a_new_run
     await until(lambda: product.is_open(ref))
     first = (await product.client.get_workflow_handle(ref.workflow_id).describe()).run_id
     old = Worker(
-        product.client, task_queue="c5c3-orders", workflows=[Incompatible], workflow_runner=UnsandboxedWorkflowRunner()
+        product.client,
+        task_queue="c5c3-orders",
+        workflows=[Incompatible],
+        workflow_runner=UnsandboxedWorkflowRunner(),
+        deployment_config=WorkerDeploymentConfig(
+            version=WorkerDeploymentVersion("c5c3-orders", build), use_worker_versioning=False
+        ),
     )
 
     async def timer_is_set() -> bool:
@@ -50,4 +63,4 @@ async def test_run_of_an_incompatible_version_fails_and_is_replaced_by_a_new_run
     assert described.status == WorkflowExecutionStatus.RUNNING
     assert described.run_id != first
     broken = await product.client.get_workflow_handle(ref.workflow_id, run_id=first).describe()
-    assert broken.status == WorkflowExecutionStatus.FAILED
+    assert broken.status == closed_as
