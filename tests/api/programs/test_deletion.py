@@ -2,6 +2,7 @@
 
 from activities.api import poll_intervals
 from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT
+from activities.clients.kube.cluster import Object
 from activities.kinds.keystoneproject import reasons
 from activities.kinds.keystoneproject.kind import KIND
 from tests.support.audit import Audit
@@ -40,8 +41,12 @@ async def test_deletion_waits_for_the_children_while_the_admin_credential_is_not
     ready = (await world.conditions(ref))["Ready"]
     assert world.project_of(ref) in ready["message"]
     await world.korc.projects.let_go(world.project_of(ref))
-    await world.answer_proofs()
-    await product.gone(ref)
+
+    async def find() -> Object | None:
+        await world.answer_proofs()
+        return await world.find(ref)
+
+    await until(find, lambda live: live is None)
     await product.closed(ref)
 
 

@@ -1,6 +1,7 @@
 """A crash between creating and recording, or a lost response, leaves no duplicates and no error."""
 
 import pytest
+from temporalio.exceptions import ApplicationError
 
 from activities.api.order import OrderRef
 from activities.api.payloads import StepInput
@@ -94,10 +95,17 @@ async def test_teardown_completes_although_the_response_to_each_write_is_lost(
         async with world.korc.playing():
             while await world.find(ref) is not None:
                 inputs = await world.removal(ref)
-                removal = await retried(world.steps.remove_project, inputs)
+                losses = len(dropped)
+                try:
+                    removal = await retried(world.steps.remove_project, inputs)
+                except ApplicationError:
+                    assert len(dropped) > losses
+                    continue  # the losses have used up the attempts, so the workflow runs the step again
                 if not removal.remaining:
                     await retried(world.orders.release, inputs)
         assert dropped == {
+            "PATCH projects",
+            "POST projects",
             "POST domains",
             "DELETE projects",
             "DELETE domains",
