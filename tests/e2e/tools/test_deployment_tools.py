@@ -3,6 +3,7 @@
 The stack has no kubelet. `in-pod` runs the migration Job's command, and Helm never sees that Job finish.
 """
 
+import asyncio
 import json
 import shlex
 import shutil
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from deploy.local import kube
 from deploy.local.parts import openbao
 from deploy.local.provide import opentofu, programs, venvs
 from tests.support import shown
@@ -104,6 +106,16 @@ async def migrate(reader, revision):
     await reader.run(f"in-pod -n team-a pod.yaml {shlex.join(pod['containers'][0]['command'])}")
 
 
+async def start_jobs(stage):
+    """Does what the Job controller would, because Helm's rollback waits until each Job has started."""
+    for job in await kube.items(stage.stack, "management", "jobs.batch", "team-a"):
+        if not job["status"].get("startTime"):
+            started = {"status": {"startTime": job["metadata"]["creationTimestamp"]}}
+            await kube.patch(
+                stage.stack, "management", "jobs.batch", "team-a", job["metadata"]["name"], started, "status"
+            )
+
+
 async def test_helm_keeps_data_and_password_through_upgrade_and_rollback(reader, database):
     (install,) = commands_under(recipes.PAGE, "Helm")
     await reader.run(install)
@@ -125,9 +137,11 @@ async def test_helm_keeps_data_and_password_through_upgrade_and_rollback(reader,
     await migrate(reader, 1)
     await check_unchanged()
     recipes.save(reader.folder, {"chart/templates/pod.yaml": UNREADY_POD})
-    assert "has been rolled back" in await reader.run(
-        "! helm upgrade ledger ./chart -n team-a --rollback-on-failure --timeout 10s"
+    failing = asyncio.create_task(
+        reader.run("! helm upgrade ledger ./chart -n team-a --rollback-on-failure --timeout 20s")
     )
+    await until(lambda: start_jobs(database.stage), lambda _: failing.done(), 120, 0.5)
+    assert "has been rolled back" in await failing
     await check_unchanged()
     # This replaces the whole object, so the operator has to restore its finalizer.
     await reader.run("helm upgrade ledger ./chart -n team-a --force-replace --server-side=false")
