@@ -62,7 +62,7 @@ async def test_previous_password_ends_with_the_grace_period_and_credentials_stay
     credential = await switched(service, CREDENTIAL, rotation={"gracePeriod": "10s"})
     await ends(service, password)
     assert [await works(service, values) for values in (password, credential)] == [False, True]
-    assert "previousPasswordDeleteAt" not in (await service.status())["account"]
+    await until(service.status, lambda status: "previousPasswordDeleteAt" not in status["account"])
     # K-ORC needs the new password to delete this credential, and to create the next one.
     await rotate_now(service, tmp_path, credential)
 
