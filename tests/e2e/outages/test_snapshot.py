@@ -62,4 +62,4 @@ async def test_every_order_works_after_a_snapshots_restore_and_ended_logins_stay
 
         await end_the_leak()
         assert (await delivered_logins_that_work(), await tenant.accepted(leaked)) == (set(leaked), set())
-        assert "granted without an order" in await tenant.shell.run("! c5c3-orders audit --resync")
+        assert "no findings" in await tenant.shell.run("c5c3-orders audit --resync")
