@@ -12,7 +12,7 @@ pytestmark = pytest.mark.timeout(1800)
 
 
 @pytest.mark.row("S30")
-async def test_takeover_from_cobaltcore_writes_only_the_status_and_the_childs_keystone_id(real_stack, place):
+async def test_takeover_from_cobaltcore_writes_only_the_status_a_claim_and_the_keystone_id(real_stack, place):
     """Its children, finalizer and status as that operator leaves them, made while our programs are down."""
     here = real_stack.stack
     order = place("inherited")
@@ -74,7 +74,10 @@ async def test_takeover_from_cobaltcore_writes_only_the_status_and_the_childs_ke
         assert condition(live_after, type_)["reason"] == condition(live_before, type_)["reason"]
     ours = [r for r in requests(here, "management", real_stack.begun) if order.name in r.name]
     besides_status = writes(r for r in ours if not r.kind.endswith("/status.c5c3.io"))
-    assert besides_status == [f"patch projects openstack/{order.child} -> 200"]
+    assert besides_status == [
+        f"create leases openstack/c5c3-prefix-{order.child.removesuffix('-project')} -> 201",
+        f"patch projects openstack/{order.child} -> 200",
+    ]
 
     await order.delete()
     await order.gone()
