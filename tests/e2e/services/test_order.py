@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 import pytest
 
+from activities.engine import guard
 from deploy.local import kube
 from deploy.local.api import Api
 from tests.support.audit import OPERATOR, Audit, Request
@@ -23,7 +24,7 @@ pytestmark = pytest.mark.timeout(600)
 Register = Callable[..., Service]
 
 REQUESTS_TO_READY = EXPECTED["KeystoneService"].until_ready
-REQUESTS_TO_DELETE = EXPECTED["KeystoneService"].until_deleted + 4
+REQUESTS_TO_DELETE = EXPECTED["KeystoneService"].until_deleted + 1  # the lookup of K-ORC's missing Region CRD
 EVENTS = 150
 
 
@@ -71,7 +72,10 @@ async def test_deletion_stays_within_its_budget_of_requests_and_history_events(
     print(f"to be gone: {len(asked)} requests, then {more}; {await service.events() - before} events")
     assert len(more) <= 1, more
     assert await service.events() <= EVENTS
-    assert len(asked) <= REQUESTS_TO_DELETE, "\n".join(map(str, asked))
+    # Two requests are repeated after each conflict with K-ORC, and whenever the write guard's reads have expired.
+    conflicts = sum(each.code == 409 for each in asked)
+    expiries = (released - asked[0].at) // guard._TEARDOWN_READ_SECONDS
+    assert len(asked) <= REQUESTS_TO_DELETE + 2 * (conflicts + expiries), "\n".join(map(str, asked))
 
 
 async def _until_idle(audit: Audit) -> None:
