@@ -32,11 +32,6 @@ async def lockouts(stage):
     return [each for each in map(Lockout.parse, leases) if each.phase is not LockoutPhase.RESTORED]
 
 
-async def no_lockout_is_left(stage):
-    """A lockout ends at its next pass after the order is Ready."""
-    await until(partial(lockouts, stage), lambda left: not left)
-
-
 async def test_every_kind_loses_its_access_and_returns_with_the_same_ids_and_data(real_stack, tmp_path):
     async with whole_tenant(real_stack, tmp_path) as tenant:
         team, secrets = tenant.identity, await tenant.delivered()
@@ -60,7 +55,8 @@ async def test_every_kind_loses_its_access_and_returns_with_the_same_ids_and_dat
             assert [(await team.project.status())["projectID"], (await team.user.status())["userID"]] == ids
             assert await tenant.database.sql(await tenant.database.delivered(), f"SELECT * FROM {table}") == [(42,)]
             assert await tenant.vhost.receive() == "kept"
-            await no_lockout_is_left(real_stack)
+            # A lockout ends at its next pass after the order is Ready.
+            await until(partial(lockouts, real_stack), lambda left: not left)
 
 
 async def test_later_namespace_on_a_target_cluster_does_not_restore_the_access(real_stack, tmp_path):
@@ -77,8 +73,7 @@ async def test_later_namespace_on_a_target_cluster_does_not_restore_the_access(r
         await ready(*it.team.orders)
         assert await it.team.credential.logs_in()
         await deleted(*it.team.orders)
-        assert await it.keystone_ids() == []
-        await no_lockout_is_left(real_stack)
+        assert (await it.keystone_ids(), await lockouts(real_stack)) == ([], [])
 
 
 async def test_slow_rebuild_of_a_target_cluster_by_the_manual_revokes_nothing(real_stack, tmp_path):

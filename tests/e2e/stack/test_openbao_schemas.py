@@ -85,9 +85,8 @@ class Bank:
         pair = openbao.client_pair(self.stack)
         keys = {"ca.crt": Path(connection.verify), "tls.crt": pair.certificate, "tls.key": pair.key}
         context = build_tls_context({key: file.read_bytes() for key, file in keys.items()})
-        opened = OpenBaoConnection(
-            OpenBaoAddress(server=connection.url), context, "", 30, lambda: time.monotonic() + 60
-        )
+        deadline = time.monotonic() + 60
+        opened = OpenBaoConnection(OpenBaoAddress(server=connection.url), context, "", 30, lambda: deadline)
         opened._adapter.token = connection.token
         with ThreadPoolExecutor(4) as pool:
             yield Session(opened, pool)

@@ -36,7 +36,7 @@ async def test_role_is_granted_once_the_user_has_its_name_and_before_it_has_a_st
         is_granted = await advance(tenant, user, role)
         assert is_granted == ("owner" in tenant.keystone.names("User"))
     assert role.reasons == READY[ROLE]
-    assert "conditions" not in (await tenant.world.live(user.ref)).get("status", {})
+    assert (await tenant.world.live(user.ref)).get("status") in (None, {"observedGeneration": -1})  # the CRD's default
 
 
 async def test_no_role_is_granted_if_another_user_takes_the_name_before_the_rename(tenant, cluster):
