@@ -71,16 +71,11 @@ async def test_search_has_the_answer_in_the_first_five_results(window, site, que
         ("firewall", "how-to/network.html"),
         ("Horizon", "kinds/keystoneroleassignment.html"),
         ("SSO", "kinds/keystoneroleassignment.html"),
+        ("encrypt", "how-to/temporal.html"),
     ],
 )
 async def test_search_for_a_common_task_has_its_page_in_the_first_three_results(window, site, query, page):
     assert page in [link.partition("#")[0] for link in (await search(window, site, query))[:3]]
-
-
-async def test_search_omits_the_pages_that_only_point_to_another_page(window, site):
-    links = await search(window, site, "encrypt")
-    assert any(link.startswith("how-to/temporal.html") for link in links[:3])
-    assert not any(link.startswith("how-to/encryption.html") for link in links)
 
 
 @pytest.mark.parametrize("query", ["rollback", "upgrade", "database"])

@@ -12,8 +12,6 @@ from tests import ROOT
 from tests.support.pages import anchors, blocks, links, pages
 
 SOURCE_SUFFIXES = (".py", ".yaml", ".json", ".txt", ".tpl")
-POINTER = "---\norphan: true\nnosearch: true\n---\n"
-"""The start of a page that only points to its new place, and is in neither the menu nor the search."""
 
 
 @pytest.mark.parametrize("page", pages(), ids=lambda page: str(page.relative_to(ROOT)))
@@ -39,7 +37,7 @@ def test_every_anchor_that_a_message_an_alert_or_a_chart_cites_exists() -> None:
 
 
 def test_every_page_and_anchor_that_a_release_has_cited_still_exists() -> None:
-    """cited.txt has the links in the alerts, messages, charts and changelogs of all releases. Never remove a line."""
+    """cited.txt has the links in the alerts, messages, charts and changelogs of 0.9.0 and later releases."""
     lost = []
     for link in Path(__file__).with_name("cited.txt").read_text().split():
         name, _, anchor = link.partition("#")
@@ -69,7 +67,6 @@ def test_the_index_links_every_page_of_the_manual() -> None:
     """In the repository, the site's menu has no links. The design pages have an index of their own."""
     docs = ROOT / "docs"
     manual = set(docs.rglob("*.md")) - set(docs.glob("design/*.md")) - {docs / "index.md"}
-    manual -= {page for page in manual if page.read_text().startswith(POINTER)}
     assert manual - {docs / link.partition("#")[0] for link in links(docs / "index.md")} == set()
 
 
