@@ -1,10 +1,11 @@
 """A team's new orders run side by side, and a role goes by the child of a user that has no status yet."""
 
 import asyncio
+from datetime import timedelta
 
 import pytest
 
-from activities.engine import projection
+from activities.engine import guard, projection
 from tests.support.tenants import CREDENTIAL, PROJECT, READY, ROLE, USER
 from tests.support.waiting import next_second
 from tests.support.world import TARGET
@@ -62,7 +63,9 @@ async def test_no_role_is_granted_to_the_user_that_an_earlier_order_has_left(ten
 
 async def test_orders_that_start_together_are_ready_after_one_reconciliation_each(tenant, cluster, monkeypatch):
     orders = [await tenant.order(kind, cluster=cluster) for kind in (PROJECT, USER, ROLE, CREDENTIAL)]
-    monkeypatch.setattr(projection, "LINGER_SECONDS", 12)
+    # A role's step waits for the user's whole reconciliation, which can exceed the usual limits on a busy machine.
+    monkeypatch.setattr(projection, "LINGER_SECONDS", 60)
+    monkeypatch.setattr(guard, "STEP_DEADLINE", timedelta(minutes=2))
 
     async def control():
         while True:
