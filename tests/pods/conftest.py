@@ -16,9 +16,15 @@ PROJECTS = 20
 
 
 @pytest.fixture(scope="session")
-async def cluster(helm):
+async def empty_cluster(helm):
+    """K-ORC without c5c3-orders, until a test requests `cluster`."""
+    return await started(helm)
+
+
+@pytest.fixture(scope="session")
+def cluster(empty_cluster):
     """One pod, a ControlPlane, and a tenant who has the role `edit` and some orders."""
-    cluster = await started(helm)
+    cluster = empty_cluster
     cluster.sh(f"""
         kubectl create namespace {NAMESPACE}
         kubectl label namespace {NAMESPACE} pod-security.kubernetes.io/enforce=restricted
