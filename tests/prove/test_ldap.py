@@ -10,9 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from deploy.local import kube
+from deploy.local import environment, kube
 from deploy.local.parts import keystone, mariadb
 from deploy.local.provide import debian
+from tests import ROOT
+from tests.support.stack import apt
 from tests.support.stack.stage import CP, PLANES, Stage, unique, until
 from tests.support.stack.tenants import Ordered, Tenant, Tenants
 
@@ -20,7 +22,11 @@ pytestmark = pytest.mark.timeout(900)
 
 GROUP = "Équipe des livres (Paris)"
 PASSWORD = secrets.token_hex(8)
-_PACKAGES = ("slapd", "python3-ldap", "python3-ldappool", "python3-pyasn1", "python3-pyasn1-modules")
+_BUILD_FILES = {
+    "gcc": "/usr/bin/gcc",
+    "libldap-dev": "/usr/include/ldap.h",
+    "libsasl2-dev": "/usr/include/sasl/sasl.h",
+}
 _SLAPD = """include {root}/etc/ldap/schema/core.schema
 modulepath {root}/usr/lib/ldap
 moduleload back_mdb
@@ -83,14 +89,27 @@ class Directory:
             await server.wait()
 
 
+def missing_build_packages() -> list[str]:
+    return [package for package, file in _BUILD_FILES.items() if not Path(file).exists()]
+
+
+async def build_driver(folder: Path) -> list[Path]:
+    """Returns the packages of Keystone's LDAP driver. Debian's build of them suits only Debian's Python."""
+    if missing := missing_build_packages():
+        await apt.install_if_root(*missing)
+    assert not missing_build_packages(), "install these Debian packages"
+    await asyncio.to_thread(environment.install, ROOT / "deploy/local/ldap.lock", target=folder)
+    return [package for package in folder.iterdir() if package.name != "bin"]
+
+
 @asynccontextmanager
 async def ldap_domain(stage: Stage, folder: Path) -> AsyncIterator[tuple[str, Directory]]:
-    """Keystone imports from its working directory, so Debian's Python packages are linked there."""
-    root = await debian.unpack(stage.stack.home, "slapd", _PACKAGES, ("usr/sbin/slapd",), "this proof needs Debian")
+    """Keystone imports from its working directory, so the driver's packages are linked there."""
+    root = await debian.unpack(stage.stack.home, "slapd", ("slapd",), ("usr/sbin/slapd",), "this proof needs Debian")
     directory = Directory(root, folder)
     domain = await stage.keystone.create("domains", name=unique("corp"))
     (folder / f"keystone.{domain['name']}.conf").write_text(_DOMAIN.format(port=directory.port))
-    for package in (root / "usr/lib/python3/dist-packages").iterdir():
+    for package in await build_driver(folder / "driver"):
         link = keystone.rules_file(stage.stack).with_name(package.name)
         link.unlink(missing_ok=True)
         link.symlink_to(package)

@@ -3,7 +3,6 @@
 import asyncio
 import base64
 import itertools
-import os
 import shutil
 import tempfile
 import time
@@ -15,6 +14,8 @@ from urllib.parse import quote
 
 import aiohttp
 import pytest
+
+from tests.support.stack import apt
 
 WIDTH, HEIGHT = 1360, 1000
 NAMES = ("chromium", "chromium-browser", "google-chrome")
@@ -29,12 +30,7 @@ async def program() -> str:
     """Chromium, from the machine, or from its Debian package where we may install one."""
     if found := next(filter(None, map(shutil.which, NAMES)), None):
         return found
-    if os.geteuid() == 0 and shutil.which("apt-get"):
-        for words in (("update",), ("install", "-y", "--no-install-recommends", "chromium")):
-            process = await asyncio.create_subprocess_exec(
-                "apt-get", "-qq", *words, stdout=asyncio.subprocess.DEVNULL, stderr=asyncio.subprocess.DEVNULL
-            )
-            await process.wait()
+    await apt.install_if_root("chromium")
     found = shutil.which("chromium")
     if found is None:
         pytest.fail("this test needs a browser: install the Debian package chromium")
