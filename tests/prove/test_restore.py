@@ -120,7 +120,8 @@ async def test_command_refuses_beside_the_product_and_repairs_nothing_without_a_
         warning, report = (await shell.run(f"{COMMAND} --keep-passwords -o json")).split("\n", 1)
     assert "password was rotated after the backup, Keystone rejects the restored one" in warning
     changes = json.loads(report)["changes"]
-    assert changes == {"statuses": 0, "finalizers": 0, "passwords": 0, "logins": 1, "credentials": 1}
+    unchanged = {"statuses": 0, "finalizers": 0, "passwords": 0, "newerCredentials": 0}
+    assert changes == unchanged | {"logins": 1, "credentials": 1}
     await team.credential.ready_with(credentialGeneration=2)
     await team.user.ready_with(passwordGeneration=1)
     assert all([await team.user.logs_in(), await team.credential.logs_in()])
