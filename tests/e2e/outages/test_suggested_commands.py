@@ -18,6 +18,7 @@ from deploy.local import kube
 from tests.support.fakes.external_secrets import STORE_FINALIZER
 from tests.support.stack.admins import administrator, saved
 from tests.support.stack.broken_installation import a_kind_unserved, a_right_revoked
+from tests.support.stack.people import editor
 from tests.support.stack.services import account, catalog
 from tests.support.stack.shell import Shell, for_openbao
 from tests.support.stack.stage import CP, LEASES, PLANES, Plane, condition, unique, until
@@ -184,6 +185,24 @@ async def test_doctors_install_command_restores_a_rule_and_a_crd_on_the_checked_
 
         await shell.run(f"export KUBECONFIG={target}; {command}; ! kubectl get clusterrole c5c3-orders")
         assert [text for text in await doctor(shell) if "not allowed to" in text or "CredentialRotation" in text] == []
+
+
+async def test_advice_that_a_target_clusters_tenant_passes_on_is_for_its_own_namespace(real_stack, tenants, tmp_path):
+    """The management cluster has an assigned namespace of the same name."""
+    tenant = tenants("remote", cluster="target")
+    for_group = {"group": {"name": GROUP}, "projectRef": {"name": tenant.name}, "role": "member"}
+    refused = {
+        "RoleNotAllowed": tenant.order("KeystoneRoleAssignment", unique("role"), **tenant.pair, role=ROLE),
+        "GroupNotAllowed": tenant.order("KeystoneRoleAssignment", unique("group"), **for_group),
+    }
+    async with editor(real_stack, tenant.namespace, cluster="target") as login:
+        for reason, order in refused.items():
+            await (await order.place()).reads("AssignmentReady", reason)
+            explain = f"c5c3-orders explain ksrole/{order.name} -n {tenant.namespace}"
+            conditions = (await printed_json(Shell(real_stack, tmp_path, **login), explain))["conditions"]
+            (advice,) = (each["help"] for each in conditions if each["reason"] == reason)
+            command = command_in(advice, "c5c3-orders").replace("ROLE,...", ROLE).replace("NAME@DOMAIN", GROUP)
+            assert "team-a@edge-1: now has" in await Shell(real_stack, tmp_path).run(f"{command} --dry-run")
 
 
 async def own_plane_reports(stage, reason, text=""):

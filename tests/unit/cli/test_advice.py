@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from activities.api.controlplane import ControlPlane
+from activities.api.gates import check_namespace_assigned
 from activities.api.order import OrderRef
 from activities.api.requests import ROTATE
 from worker.cli.arguments import OrderName, Selection, WaitGoal
@@ -88,8 +89,26 @@ def test_doctor_warns_of_an_auth_url_without_its_version(path, warnings):
 
 def test_advice_for_an_order_on_a_target_cluster_names_that_cluster():
     ref = OrderRef.parse("KeystoneApplicationCredential:shop/app@edge-1")
-    advice = remedy(ref.kind, "CredentialReady", "CredentialFailed").for_order(ref)
+    advice = remedy(ref.kind, "CredentialReady", "CredentialFailed").for_order(ref, "", "")
     assert "c5c3-orders rotate ksuser/NAME -n shop --cluster edge-1`" in advice
+
+
+@pytest.mark.parametrize(
+    ("seen_as", "registered_as", "quoted", "place"),
+    [
+        ("", "", "", "shop"),
+        ("", "edge-1", "", "shop@edge-1"),
+        ("edge-1", "edge-1", "", "shop@edge-1"),
+        ("", "", 'on target cluster "edge-2"', "shop"),
+        ("edge-1", "edge-2", "", "shop@edge-1"),
+    ],
+    ids=["management", "target's kubeconfig", "--cluster", "cluster in a tenant's value", "forged status"],
+)
+def test_advice_for_the_platform_team_names_the_orders_own_cluster(seen_as, registered_as, quoted, place):
+    ref = OrderRef(kind="KeystoneUser", cluster=seen_as, namespace="shop", name="owner")
+    refusal = check_namespace_assigned(ref.model_copy(update={"cluster": registered_as}), "cloud/mine", plane_with())
+    advice = remedy(ref.kind, "UserReady", refusal.reason).for_order(ref, "cloud/mine", quoted + refusal.message)
+    assert f"`c5c3-orders plane assign cloud/mine {place}=ROLE,...`" in advice
 
 
 def test_no_advice_replaces_a_live_control_plane_or_applies_a_raw_manifest():

@@ -142,7 +142,9 @@ def test_remedy_is_looked_up_by_kind_condition_and_reason() -> None:
 
 
 def test_commands_in_remedies_name_the_explained_order() -> None:
-    text = " ".join(row.for_order(OrderRef.parse("MariaDBDatabase:mine/db@edge"), "team-admin/b") for row in REMEDIES)
+    text = " ".join(
+        row.for_order(OrderRef.parse("MariaDBDatabase:mine/db@edge"), "team-admin/b", "") for row in REMEDIES
+    )
     assert "list ksuser -n mine" in text
     assert "plane assign team-admin/b mine@edge" in text
     assert "-n team-admin describe mariadb" in text
@@ -172,7 +174,7 @@ def test_doctor_prints_problems_first_and_only_counts_passed_checks() -> None:
 
 
 def test_every_file_in_a_remedy_exists() -> None:
-    text = " ".join(row.for_order(order().ref) for row in REMEDIES)
+    text = " ".join(row.for_order(order().ref, "", "") for row in REMEDIES)
     paths = set(re.findall(r"[^ (]*(?:deploy|docs)/[\w/.-]*\w", text))
     assert paths
     assert [path for path in paths if not (Path(path).is_absolute() and Path(path).exists())] == []

@@ -1,5 +1,6 @@
 """The meaning and the remedy of each reason, read from `remedies.yaml`. docs/reasons.md is generated from it too."""
 
+import re
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -43,9 +44,13 @@ class Remedy:
     in_message: bool = False
     frozen: bool = False
 
-    def for_order(self, ref: OrderRef, plane: str = "") -> str:
-        """Returns `help` with this order's names. `plane` is NAMESPACE/NAME, or empty if it is unknown."""
-        place = qualified_namespace(ref.namespace, ref.cluster)
+    def for_order(self, ref: OrderRef, plane: str, message: str) -> str:
+        """Returns `help` with this order's names.
+
+        plane    NAMESPACE/NAME, or empty if it is unknown
+        message  the message of the condition
+        """
+        place = qualified_namespace(ref.namespace, _registered_cluster(ref, message))
         values = {"order": ref.workflow_id, "namespace": ref.namespace, "place": place}
         if plane:
             values["plane"] = plane
@@ -57,6 +62,18 @@ class Remedy:
         if self.see:
             text += f" See {FILES / 'docs' / self.see.partition('#')[0]}"
         return text
+
+
+def _registered_cluster(ref: OrderRef, message: str) -> str:
+    """Returns the name by which the platform team knows the order's cluster.
+
+    If the kubeconfig points to a target cluster, `ref` has no cluster, and only the operator's message names it. A
+    command without that name would grant access to the namespace of the same name on the management cluster.
+    """
+    if ref.cluster or ref.location in message:
+        return ref.cluster
+    named = re.search(r'on target cluster "([a-z0-9.-]+)"', message)
+    return named[1] if named else ""
 
 
 @dataclass(frozen=True)

@@ -196,7 +196,7 @@ def _explained_condition(condition: Condition, ref: OrderRef, raw: Object) -> Ex
     return without_remedy.model_copy(
         update={
             "meaning": row.meaning,
-            "help": row.for_order(ref, orders.plane_key(raw)),
+            "help": row.for_order(ref, orders.plane_key(raw), condition.message),
             "who": row.who,
             "message_has_remedy": row.in_message,
         }

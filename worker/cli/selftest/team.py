@@ -205,7 +205,7 @@ def _advice(order: Order) -> list[str]:
         return [_NO_WORKER]
     if entry.in_message or not entry.help:
         return []
-    return [entry.for_order(order.ref, order.control_plane)]
+    return [entry.for_order(order.ref, order.control_plane, order.message)]
 
 
 def _is_rejected(order: Order) -> bool:
