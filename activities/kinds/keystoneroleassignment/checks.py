@@ -73,8 +73,8 @@ def _group_not_allowed(inputs: StepInput) -> Verdict | None:
         # We cannot tell whether the field was never set or was pruned, because the worker has no permission to read
         # CRDs.
         message += (
-            " The namespace assignment has no allowedGroups. CobaltCore's ControlPlane CRD drops that field, so no"
-            " group can be allowed on a cluster with that CRD."
+            " No group is allowed yet, so ask the platform team. They cannot allow one if they run CobaltCore,"
+            " because CobaltCore's ControlPlane CRD drops that field."
         )
     return rejection_verdict(reasons.GROUP_NOT_ALLOWED, message)
 
