@@ -55,10 +55,7 @@ ALSO_PRINTED = {
         "Orders that are no longer allowed are frozen",
         "Their credentials expire",
     ),
-    HOW_TO / "rotate.md": (
-        "The previous credential works until its grace period is over",
-        "Tokens of the old credential may work until the caches",
-    ),
+    HOW_TO / "rotate.md": ("Tokens of the old credential may work until the caches",),
     HOW_TO / "troubleshoot.md": ("KeystoneProject:team-ext/shop is Ready ProjectReady True",),
 }
 """Output that a page's commands must print, although the page does not show it."""
