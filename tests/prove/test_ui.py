@@ -96,7 +96,9 @@ async def test_timeline_shows_why_a_quota_is_not_set_and_when_it_is_tried_again(
             await window.shows(f"{where}/timeline", "settle", "QuotasError: next attempt at")
             await window.picture(tmp_path / "quota.png")
     finally:
-        await real_stack.delete("management", PLANES, plane.namespace, plane.name)
+        # Without a policy, the teardown would wait for Nova's usage, and then retain the project.
+        policy = {"spec": {"deletionPolicy": "Delete"}}
+        await kube.patch(real_stack.stack, "management", order.resource, order.namespace, order.name, policy)
         await order.delete()
         await order.gone()
         await real_stack.drop_plane(plane)
