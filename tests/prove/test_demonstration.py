@@ -87,4 +87,6 @@ async def test_demonstration_waits_for_a_deleted_namespace_with_a_paused_sample(
     await demonstrate(name)
     await play(name, "c5c3-orders pause kssvc/reports -n team-b; kubectl delete namespace team-b --wait=false")
     await stack.down(name)
-    assert "Waiting for namespace team-b to finish terminating" in await demonstrate(name, "--once")
+    output = await demonstrate(name, "--once")
+    assert "Waiting for namespace team-b to finish terminating" in output
+    assert output.count("Running `c5c3-orders hand-over") == 1

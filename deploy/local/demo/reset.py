@@ -18,6 +18,7 @@ from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import PartError, Stack
 from deploy.local.parts import temporal
 from deploy.local.parts.product import REPOSITORY
+from worker.cli.output.names import qualified_namespace
 
 _ORDERS_TAG = "c5c3-order-"
 
@@ -43,6 +44,7 @@ async def reset(console: Console, here: Stack, samples: Sequence[Sample]) -> Non
     """Afterwards each sample is absent or served, and can be placed. `Sample.place` replaces an edited spec."""
     await _unpause(console, here, samples)
     await _undo_revocations(console, here, samples)
+    await _hand_over_recreated_namespaces(console, here, samples)
     await _finish_deletions(console, here, samples)
     for sample in samples:
         if sample.kind == "KeystoneProject" and not sample.refusal:
@@ -73,13 +75,28 @@ async def _undo_revocations(console: Console, here: Stack, samples: Sequence[Sam
     }
     for command in sorted(commands):
         console.print(f"Running `{command}`.")
-        _, *arguments = command.split()
-        await run(
-            *(sys.executable, "-m", "worker.cli", *arguments, "--yes"),
-            *(f"--kubeconfig={kube.kubeconfig(here, 'management')}", f"--temporal-address={temporal.address(here)}"),
-            cwd=REPOSITORY,
-            remedy=f"run `{command}` manually",
-        )
+        await _run_cli(here, command, "--yes", f"--temporal-address={temporal.address(here)}")
+
+
+async def _hand_over_recreated_namespaces(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
+    """A sample in a recreated namespace would collide with the schema or vhost that it has retained."""
+    workflow_ids = {sample.ref.workflow_id for sample in samples}
+    for tenant in sorted({qualified_namespace(sample.namespace, sample.ref.cluster) for sample in samples}):
+        command = f"c5c3-orders hand-over {tenant}"
+        preview = await _run_cli(here, command, "--dry-run")
+        if workflow_ids.intersection(preview.split()):
+            console.print(f"Running `{command}`.")
+            await _run_cli(here, command)
+
+
+async def _run_cli(here: Stack, command: str, *options: str) -> str:
+    _, *arguments = command.split()
+    return await run(
+        *(sys.executable, "-m", "worker.cli", *arguments, *options),
+        f"--kubeconfig={kube.kubeconfig(here, 'management')}",
+        cwd=REPOSITORY,
+        remedy=f"run `{command}` manually",
+    )
 
 
 async def _finish_deletions(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
