@@ -5,12 +5,14 @@ from functools import partial
 
 import pytest
 
+from activities.api.controlplane import PAUSED
 from activities.api.lockout import Lockout, LockoutPhase
 from deploy.local import kube
 from tests import ROOT
 from tests.support.command_line import run
 from tests.support.pages import blocks_under
 from tests.support.stack.lockouts import whole_tenant
+from tests.support.stack.people import editor
 from tests.support.stack.reused_names import deleted, preview, ready, rejected, strip
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import LEASES, TARGET, until
@@ -74,6 +76,29 @@ async def test_later_namespace_on_a_target_cluster_does_not_restore_the_access(r
         assert await it.team.credential.logs_in()
         await deleted(*it.team.orders)
         assert (await it.keystone_ids(), await lockouts(real_stack)) == ([], [])
+
+
+async def test_order_that_returns_paused_is_not_advised_to_undo_a_namespaces_revocation(real_stack, tmp_path):
+    """With the target cluster's kubeconfig, that command would name a namespace of the management cluster."""
+    async with preview(real_stack, "target") as it, impatient_watcher(real_stack):
+        user = it.team.user
+        await ready(user)
+        password = await user.delivered()
+        await strip(user)
+        await until(partial(user.logs_in, password), lambda token: not token)
+        paused = {**user.body["metadata"], "annotations": {PAUSED: "true"}}
+        await kube.apply(real_stack.stack, "target", [{**user.body, "metadata": paused}])
+        await user.reads("UserReady", "AccessRevoked")
+
+        async with editor(real_stack, it.name, cluster="target") as login:
+            tenant, order = Shell(real_stack, tmp_path, **login), f"ksuser/{user.name} -n {it.name}"
+            report = await tenant.run(f"c5c3-orders explain {order} -o json || true")
+            assert "AccessRevoked" in report
+            assert "--undo" not in report
+            await tenant.run(f"c5c3-orders unpause {order}")
+        await user.is_ready()
+        assert await user.logs_in()
+        await deleted(user)
 
 
 async def test_slow_rebuild_of_a_target_cluster_by_the_manual_revokes_nothing(real_stack, tmp_path):

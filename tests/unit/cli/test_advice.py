@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from activities.api.controlplane import ControlPlane
-from activities.api.gates import check_namespace_assigned
+from activities.api.gates import ORDER_RETURNED, check_namespace_assigned
 from activities.api.order import OrderRef
 from activities.api.requests import ROTATE
 from worker.cli.arguments import OrderName, Selection, WaitGoal
@@ -109,6 +109,12 @@ def test_advice_for_the_platform_team_names_the_orders_own_cluster(seen_as, regi
     refusal = check_namespace_assigned(ref.model_copy(update={"cluster": registered_as}), "cloud/mine", plane_with())
     advice = remedy(ref.kind, "UserReady", refusal.reason).for_order(ref, "cloud/mine", quoted + refusal.message)
     assert f"`c5c3-orders plane assign cloud/mine {place}=ROLE,...`" in advice
+
+
+def test_returned_order_is_not_advised_to_undo_a_namespaces_revocation():
+    ref = OrderRef.parse("KeystoneUser:shop/owner")
+    entry = remedy(ref.kind, "UserReady", ORDER_RETURNED.reason, ORDER_RETURNED.message)
+    assert "--undo" not in entry.for_order(ref, "cloud/mine", ORDER_RETURNED.message)
 
 
 def test_no_advice_replaces_a_live_control_plane_or_applies_a_raw_manifest():

@@ -34,9 +34,14 @@
             Wait for the deletion to finish. If it is stuck, the message of the `Ready` condition shows what it is
             waiting for, and `c5c3-orders explain {order}` lists the remaining child objects.
         AccessRevoked:
-          meaning: The platform team has revoked the namespace's access.
+          meaning: >-
+            The platform team has revoked the namespace's access, or the operator has revoked that of an earlier order
+            with this name, which disappeared without a teardown.
           who: platform
-          help: To restore access, run `c5c3-orders revoke {place} --plane {plane} --undo`.
+          help: >-
+            To restore a namespace's access, run the command in the message. An order that has returned regains its
+            access automatically, unless it is paused.
+          in_message: true
         ControlPlaneNotFound:
           meaning: >-
             The referenced ControlPlane does not exist. An order on a target cluster reports `NamespaceNotAssigned`
