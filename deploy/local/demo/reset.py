@@ -1,5 +1,6 @@
 """Takes back a user's changes to the samples, so that the demonstration can run again. Other orders are not touched."""
 
+import asyncio
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
@@ -81,9 +82,10 @@ async def _undo_revocations(console: Console, here: Stack, samples: Sequence[Sam
 async def _hand_over_recreated_namespaces(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
     """A sample in a recreated namespace would collide with the schema or vhost that it has retained."""
     workflow_ids = {sample.ref.workflow_id for sample in samples}
-    for tenant in sorted({qualified_namespace(sample.namespace, sample.ref.cluster) for sample in samples}):
-        command = f"c5c3-orders hand-over {tenant}"
-        preview = await _run_cli(here, command, "--dry-run")
+    tenants = {qualified_namespace(sample.namespace, sample.ref.cluster) for sample in samples}
+    commands = [f"c5c3-orders hand-over {tenant}" for tenant in sorted(tenants)]
+    previews = await asyncio.gather(*(_run_cli(here, command, "--dry-run") for command in commands))
+    for command, preview in zip(commands, previews, strict=True):
         if workflow_ids.intersection(preview.split()):
             console.print(f"Running `{command}`.")
             await _run_cli(here, command)
