@@ -97,8 +97,11 @@ def memory_below(pid: int) -> int:
     return total
 
 
-def trial(root: Path, names: list[str]) -> None:
+def trial(root: Path, names: list[str], *, micromamba: str | None) -> None:
+    """`micromamba` is the path of the binary that the user gets, if any."""
     make_system(root)
+    if micromamba:
+        shutil.copy(micromamba, root / "usr/local/bin")
     lines = [f"{'':10}{'time':>12}{'memory':>10}{'more disk':>12}"]
     for name in names:
         print(f"\n==== {name}", flush=True)
@@ -110,10 +113,12 @@ def trial(root: Path, names: list[str]) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.fresh", description=__doc__)
     parser.add_argument("commands", nargs="*", help=f"the commands in their order; default: {' '.join(COMMANDS)}")
-    names = parser.parse_args().commands or list(COMMANDS)
+    parser.add_argument("--micromamba", action="store_true", help="put micromamba on the user's PATH")
+    given = parser.parse_args()
+    names, micromamba = given.commands or list(COMMANDS), shutil.which("micromamba")
     if not set(names) <= COMMANDS.keys():
         parser.error(f"choose from {', '.join(COMMANDS)}")
-    if os.geteuid() != 0 or not shutil.which("mmdebstrap") or not shutil.which("micromamba"):
+    if os.geteuid() != 0 or not shutil.which("mmdebstrap") or not micromamba:
         parser.error("making the system needs root, micromamba, and Debian's package mmdebstrap")
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
@@ -121,7 +126,7 @@ def main() -> int:
     home().mkdir(parents=True, exist_ok=True)
     try:
         with TemporaryDirectory(prefix="fresh-", dir=home()) as folder:
-            trial(Path(folder) / "root", names)
+            trial(Path(folder) / "root", names, micromamba=micromamba if given.micromamba else None)
     except subprocess.CalledProcessError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
