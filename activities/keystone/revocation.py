@@ -116,6 +116,15 @@ def login_is_unusable(child: Child) -> bool:
     return korc.is_authentication_rejected(child) or korc.http_status(message) == 403 or f"-{LOGIN}" in message
 
 
+def needs_current_password(child: Child) -> bool:
+    """True if K-ORC still has requests to send as the user for this credential, or for the probe of its revocation.
+
+    That is so for as long as the probe exists, because K-ORC reads its project once more when the probe is deleted.
+    """
+    has_work = child.kind == KORC_PROJECT or not korc.is_idle(child)
+    return has_work and korc.authenticates_as_user(child) and not login_is_unusable(child)
+
+
 def is_needed_to_authenticate(child: Child) -> bool:
     """True if the user's login depends on this child, which therefore stays until the credentials are gone."""
     name = child.metadata.name

@@ -40,7 +40,7 @@ from activities.kinds.keystoneuser.spec import KeystoneUserSpec, KeystoneUserSta
 #
 # The old password ends at once. So the schedule waits until nothing depends on it and the new one can be delivered. A
 # plain `rotate` waits only until the Secrets can be written. `rotate --now`, a generation that is raised in the spec,
-# and a lost password do not wait.
+# and a lost password do not wait for either.
 
 
 class DesiredGeneration(NamedTuple):
@@ -274,6 +274,11 @@ class UserOrder:
         if self.inputs.order.paused:
             return DesiredGeneration(max(wanted.lowest, wanted.requested))
         return wanted
+
+    def is_about_to_rotate(self, observed: Observed) -> bool:
+        """True if the User is to get a new password, unless a `RotationDelay` prevents it."""
+        user = self.children.find_owned(KORC_USER, "user", observed)
+        return user is not None and self.desired_user(observed).highest > passwords.generation_of(user)
 
 
 def check_not_reserved(order: UserOrder) -> Verdict | None:

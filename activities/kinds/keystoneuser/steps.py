@@ -1,13 +1,24 @@
 """The steps of a KeystoneUser. `decide` makes their decisions."""
 
+import asyncio
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
 from activities.api.concurrency import run_concurrently
-from activities.api.decision import Decision
-from activities.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_USER, SECRET
+from activities.api.decision import Decision, parse_child
+from activities.api.kinds import (
+    KEYSTONE_APPLICATION_CREDENTIAL,
+    KORC_APPLICATION_CREDENTIAL,
+    KORC_PROJECT,
+    KORC_USER,
+    SECRET,
+)
+from activities.api.naming import ownership_labels
+from activities.api.order import OrderRef
 from activities.api.verdict import Verdict, not_ready
+from activities.clients.errors import ClusterError
 from activities.delivery import backup
 from activities.delivery.secret import IF_DENIED
 from activities.delivery.steps import secrets, stores
@@ -27,6 +38,7 @@ from activities.engine.steps import implements, step
 from activities.keystone.logins import clouds, passwords
 from activities.keystone.logins.clouds import check_keystone_reachable, check_values_readable
 from activities.keystone.logins.passwords import RotationDelay, delay_until_writable
+from activities.keystone.revocation import needs_current_password
 from activities.keystone.steps.logins import deliver_password_of_unready_user, read_client_endpoint, read_secret
 from activities.keystone.steps.membership import with_findings
 from activities.keystone.steps.removal import read_shared_user
@@ -42,6 +54,8 @@ from activities.kinds.keystoneuser.decide import (
     report_store_fault,
     scheduled_rotation_delay,
 )
+
+_POLL_SECONDS = 0.25
 
 
 class _SecretValues(NamedTuple):
@@ -80,6 +94,8 @@ async def provision_user(ctx: StepContext) -> Decision:
         await read_shared_user(ctx, projection)
         if fault:
             return Decision(verdict=report_store_fault(order, fault, projection.observed))
+        if not ctx.read_only and order.is_about_to_rotate(projection.observed):
+            await _let_credentials_finish(ctx)
         decision = await projection.drive(partial(decide, order, await _read_delays(ctx, order, projection)))
     generation = decision.fields.get("passwordGeneration")
     return await deliver_password_of_unready_user(ctx, decision, generation, projection.observed, deliver_password)
@@ -104,6 +120,31 @@ async def deliver_password(ctx: StepContext) -> Decision:
 async def request_password(ctx: StepContext, generation: int) -> None:
     revoked = generation if ctx.inputs.order.revokes else 0
     await request_generation(ctx, KORC_USER, "user", generation + 1, revoked)
+
+
+async def _let_credentials_finish(ctx: StepContext) -> None:
+    """Waits a few seconds while K-ORC creates or revokes an application credential with the current password.
+
+    K-ORC would repeat that password once it is replaced, and Keystone could lock the user out. A credential's order
+    starts no such work once it has seen the coming rotation. Neither a timeout nor an error prevents the rotation,
+    because the password may have leaked.
+    """
+    ref, credential = ctx.inputs.ref, KEYSTONE_APPLICATION_CREDENTIAL
+    with suppress(TimeoutError, ClusterError):
+        async with asyncio.timeout(ctx.seconds_left / 2):
+            for raw in await references.list_referring_orders(ctx, credential, {"userRef": ref.name}):
+                dependent = ref.model_copy(update={"kind": credential.kind, "name": raw["metadata"]["name"]})
+                while await _uses_password(ctx, dependent):  # noqa: ASYNC110
+                    await asyncio.sleep(_POLL_SECONDS)
+
+
+async def _uses_password(ctx: StepContext, dependent: OrderRef) -> bool:
+    """True if K-ORC needs the user's current password for a child of this KeystoneApplicationCredential."""
+    for child_kind in (KORC_APPLICATION_CREDENTIAL, KORC_PROJECT):
+        listed = await ctx.management.list(child_kind, ctx.plane.namespace, labels=ownership_labels(dependent))
+        if any(needs_current_password(parse_child(child_kind, raw)) for raw in listed["items"]):
+            return True
+    return False
 
 
 async def _read_delays(ctx: StepContext, order: UserOrder, projection: Projection) -> FindDelay:

@@ -3,6 +3,7 @@
 import asyncio
 from base64 import b64decode
 from datetime import datetime, timedelta
+from functools import partial
 
 import pytest
 import yaml
@@ -38,6 +39,27 @@ async def test_password_and_credential_rotate_together_without_a_wrong_password(
         await until(state, lambda status, wanted=generation: status["credentialGeneration"] == wanted, pause=0.05)
         await tenant.user.ready_with(passwordGeneration=generation)
         await tenant.credential.ready_with(previousCredentialGeneration=None)
+    assert await tenant.user.logs_in()
+    assert await tenant.credential.logs_in()
+
+
+async def test_password_rotation_during_a_credentials_revocation_sends_no_wrong_password(tenants):
+    tenant = tenants()
+    tenant.credential.spec["rotation"] = {"gracePeriod": "0s"}
+    await tenant.ready()
+
+    async def state():
+        assert await failures(tenant) == 0
+        return await tenant.credential.status()
+
+    for generation in (2, 3, 4):
+        await tenant.credential.edit(credentialGeneration=generation)
+        probe = partial(tenant.credential.child, "Project", f"credential-v{generation - 1}-probe")
+        await until(probe, bool, pause=0.02)
+        await tenant.user.edit(passwordGeneration=generation)
+        await until(state, lambda status: "previousCredentialGeneration" not in status, pause=0.05)
+        await tenant.user.ready_with(passwordGeneration=generation)
+    assert await failures(tenant) == 0
     assert await tenant.user.logs_in()
     assert await tenant.credential.logs_in()
 

@@ -1,10 +1,11 @@
 """A rotation never costs a working login, and one that cannot happen is reported."""
 
+import asyncio
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.kinds import SECRET
+from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
 from activities.clients.errors import ClusterError
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.rotation import KINDS, account, generation, holder, logs_in, rotate
@@ -98,6 +99,73 @@ async def test_password_and_credential_rotations_never_send_a_wrong_password(sto
     await story.turns(12, 1)
     assert +story.keystone.wrong_passwords == {}
     assert await generation(story, story.part("one", "credential")) == 2
+
+
+async def leave_work_for_korc(story, work):
+    """Rotates the credential until K-ORC has this work to do as the user."""
+    ref = story.part("one", "credential")
+    kind, suffix = {
+        "creation": (KORC_APPLICATION_CREDENTIAL, "credential-v2"),
+        "revocation": (KORC_PROJECT, "credential-v1-probe"),
+    }[work]
+    await story.grace_ends()
+    await story.is_rotated("credential")
+    while not await story.admin.get(kind, story.plane, prefix(ref) + suffix):
+        await story.others_act()
+        await story.world.reconcile(ref)
+    await story.korc.turn([KORC_PROJECT])
+
+
+async def has_next_password(story):
+    return bool(await story.admin.get(SECRET, story.plane, prefix(story.part("one", "user")) + "password-v2"))
+
+
+@pytest.mark.parametrize("work", ["creation", "revocation"])
+@story_test
+async def test_password_is_rotated_after_korc_has_finished_its_work_as_the_user(story, work):
+    await leave_work_for_korc(story, work)
+    await story.is_rotated("user")
+    rotation = asyncio.create_task(story.world.reconcile(story.part("one", "user")))
+    await asyncio.sleep(3)
+    assert not await has_next_password(story)
+    for _ in range(8):
+        await story.korc.turn()
+        await story.world.reconcile(story.part("one", "credential"))
+    await asyncio.sleep(1)
+    assert await has_next_password(story)
+    await rotation
+    await story.turns(12, 1)
+    assert +story.keystone.wrong_passwords == {}
+    assert await generation(story, story.part("one", "credential")) == 2
+
+
+@pytest.mark.parametrize("login", ["withdrawn", "of the admin"])
+@story_test
+async def test_password_rotation_does_not_wait_for_work_that_korc_cannot_do_as_the_user(story, login):
+    await leave_work_for_korc(story, "creation")
+    await story.is_rotated("user")
+    credential = story.part("one", "credential")
+    if login == "withdrawn":
+        await story.world.reconcile(credential)
+        await story.korc.turn()
+    else:
+        admin = {"spec": {"cloudCredentialsRef": {"secretName": "admin"}}}
+        await story.admin.patch(KORC_APPLICATION_CREDENTIAL, story.plane, prefix(credential) + "credential-v2", admin)
+    rotation = asyncio.create_task(story.world.reconcile(story.part("one", "user")))
+    await asyncio.sleep(1)
+    assert await has_next_password(story)
+    await rotation
+
+
+@pytest.mark.parametrize("obstacle", ["stalled", "unlisted"])
+@story_test
+async def test_password_is_rotated_although_korc_does_not_finish_its_work_as_the_user(story, obstacle):
+    await leave_work_for_korc(story, "creation")
+    await story.is_rotated("user")
+    if obstacle == "unlisted":
+        story.admin.lacks.add(KORC_APPLICATION_CREDENTIAL)
+    await story.world.reconcile(story.part("one", "user"))
+    assert await has_next_password(story)
 
 
 @story_test
