@@ -97,10 +97,12 @@ async def test_payload_with_a_swapped_key_id_cannot_be_decrypted(keys: Path) -> 
 async def test_failure_messages_and_details_are_encrypted(keys: Path) -> None:
     failure = Failure()
     converter = converter_of(keys)
-    await converter.encode_failure(ApplicationError("no project reporting", {"id": "d0"}, type="Refused"), failure)
+    await converter.encode_failure(
+        ApplicationError("no project reporting", {"id": "d0c5e7a14b"}, type="Refused"), failure
+    )
     assert failure.message == "Encoded failure"
     assert b"reporting" not in failure.SerializeToString()
-    assert b"d0" not in failure.SerializeToString()
+    assert b"d0c5e7a14b" not in failure.SerializeToString()
     again = await converter_of(keys, NONE).decode_failure(failure)
     assert str(again) == "Refused: no project reporting"
 
