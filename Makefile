@@ -15,7 +15,7 @@ AGAIN = 0
 SELECTION = $(PHASES) $(if $(KIND),--kind $(KIND)) $(if $(filter-out 0 no false,$(KEEP_GOING)),--keep-going) $(if $(filter-out 0 no false,$(AGAIN)),--again)
 $(if $(and $(PHASES)$(KIND),$(ARGS)),$(error give only one of PHASES, KIND and ARGS))
 COMPILE = uv pip compile --quiet --generate-hashes --no-emit-index-url --no-header --python-version $(file < .python-version) --no-emit-package c5c3-orders --no-emit-package certifi
-NEW_VENV = $(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 14) else "Python 3.14 or newer is needed: set PYTHON=python3.14")' && $(PYTHON) -m deploy.local.bootstrap
+NEW_VENV = $(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 15) else "Python 3.15 or newer is needed: set PYTHON=python3.15")' && $(PYTHON) -m deploy.local.bootstrap
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -57,7 +57,7 @@ lock:                             ## pins the Python packages of development, of
 	$(COMPILE) pyproject.toml --extra dev -o requirements.lock $(ARGS)
 	$(COMPILE) pyproject.toml -c requirements.lock -o deploy/image/requirements.lock
 	$(COMPILE) deploy/image/build.in -c requirements.lock -o deploy/image/build.lock
-	for each in deploy/local/*.in; do $(COMPILE) $$each -o $${each%.in}.lock $(ARGS) || exit; done
+	for each in deploy/local/*.in; do $(COMPILE) $$each --override deploy/local/overrides.txt -o $${each%.in}.lock $(ARGS) || exit; done
 
 prove: history .venv/ready        ## every other test that has not passed on this code; PHASES="api chaos", AGAIN=1, or pytest with ARGS
 	$(if $(ARGS),$(RUN) -m pytest --phase prove $(ARGS),$(RUN) -m tests.run prove $(SELECTION))

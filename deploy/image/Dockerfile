@@ -2,8 +2,8 @@
 #
 #   docker build -f deploy/image/Dockerfile -t REGISTRY/c5c3-orders:0.10.0 .
 #
-# To pin both base images, as the release workflow does: --build-arg BASE=python:3.14-slim-trixie@sha256:... --build-arg TEMPORAL=...
-ARG BASE=python:3.14-slim-trixie
+# To pin both base images, as the release workflow does: --build-arg BASE=python:3.15-slim-trixie@sha256:... --build-arg TEMPORAL=...
+ARG BASE=python:3.15-slim-trixie
 ARG TEMPORAL=temporalio/temporal:1.9.1
 
 FROM ${TEMPORAL} AS temporal
