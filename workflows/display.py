@@ -8,8 +8,8 @@ from typing import Any
 from temporalio import workflow
 
 from activities.api import conditions, payloads, poll_intervals, search
+from activities.api.commands import CONTROL_CHARACTERS, command_spans, on_one_line, shorten
 from activities.api.declaration import OrderKind
-from activities.api.naming import truncate_to_bytes
 from activities.api.order import OrderRef
 from activities.api.times import rfc3339
 from activities.api.verdict import DELETING
@@ -17,7 +17,11 @@ from activities.engine.steps import compensations_of, steps_of
 from activities.workloads.replacements import EVICT_PODS
 from workflows.schedule import NextWait, ReconcileResult
 
-_MARKUP = re.compile(r"[\\*_~<&\[@]|://|www\.|^[#>+-]", re.IGNORECASE)
+_SHORT_TEXT_BYTES = 180
+"""The server rejects an oversized summary or search attribute, which would stall the run."""
+# A browser shows any other whitespace as one space.
+_UNSHOWABLE = re.compile(rf"(?: *(?:[^\S ]|{CONTROL_CHARACTERS.pattern}) *| {{2,}})+")
+_MARKUP = re.compile(r"[`\\*_~<&\[@]|://|www\.|^[#>+-]", re.IGNORECASE)
 _INNER_UNDERSCORE = re.compile("(?<=[A-Za-z0-9])_(?=[A-Za-z0-9])")
 
 
@@ -87,7 +91,7 @@ def set_search_attributes(ref: OrderRef, plane_key: str, reason: str) -> None:
         search.KIND: ref.kind,
         search.NAMESPACE: ref.namespace,
         search.CLUSTER: ref.cluster or search.MANAGEMENT,
-        search.PLANE: truncate_to_bytes(plane_key) or "unknown",
+        search.PLANE: shorten(plane_key, _SHORT_TEXT_BYTES) or "unknown",
         search.READY: "True" if reason == conditions.ALL_READY else "False",
         search.REASON: reason,
     }
@@ -131,28 +135,36 @@ def details(reason: str, result: ReconcileResult, wait: NextWait, *, in_grace: b
 def escape_markdown(message: str, limit: int = 500) -> str:
     """Returns the message as one line that Markdown leaves unchanged, because messages quote what users have written.
 
-    Escapes do not keep an address from becoming a link, so a line with any markup becomes a code span.
+    Escapes do not keep an address from becoming a link, so a line with any markup becomes a code span. So does a line
+    with a command, because the UI would replace its quotes and dashes with typographic ones.
     """
     line = _one_line(message, limit)
-    return f"`{line}`" if _MARKUP.search(line) else line
+    if not _MARKUP.search(line) and not command_spans(line):
+        return line
+    # A code span ends at a run of backticks that is as long as its first one. Markdown removes the padding.
+    longest = max(map(len, re.findall("`+", line)), default=0)
+    fence, padding = "`" * (longest + 1), " " if longest else ""
+    return f"{fence}{padding}{line}{padding}{fence}"
 
 
 def plain_summary(message: str) -> str:
-    """Returns the message as an activity's summary, without the clauses from its first markup onward.
+    """Returns the message as an activity's summary, without the clauses from its first markup or command onward.
 
     Temporal defines a summary as Markdown, but its timeline shows it verbatim, so escapes would be visible there.
     """
-    line = _one_line(message, 180)
+    line = _one_line(message, _SHORT_TEXT_BYTES)
+    stops = [start for start, _ in command_spans(line)]
     # An underscore inside a word, as in `remove_project`, is not markup.
-    markup = _MARKUP.search(_INNER_UNDERSCORE.sub("-", line))
-    if markup is None:
+    if markup := _MARKUP.search(_INNER_UNDERSCORE.sub("-", line)):
+        stops.append(markup.start())
+    if not stops:
         return line
-    clauses = re.match(".+(?=[:;,.] )", line[: markup.start()])
+    clauses = re.match(".+(?=[:;,.] )", line[: min(stops)])
     return clauses[0] if clauses else "see the current details"
 
 
 def _one_line(message: str, limit: int) -> str:
-    return " ".join(truncate_to_bytes(message, limit).replace("`", "'").split())
+    return shorten(on_one_line(message, _UNSHOWABLE), limit)
 
 
 def result_label(result: ReconcileResult, *, order_changed: bool, ended_early: bool) -> str:

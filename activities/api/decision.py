@@ -8,7 +8,8 @@ from enum import Enum
 from typing import Any, NamedTuple
 
 from activities.api.child import Child
-from activities.api.kinds import SECRET, Kind
+from activities.api.kinds import KORC_GROUP, SECRET, Kind
+from activities.api.response_bodies import simplify_bodies
 from activities.api.secret import decode_secret_data
 from activities.api.verdict import Outcome, Verdict
 
@@ -93,6 +94,10 @@ def parse_child(kind: Kind, raw: Mapping[str, Any], *, partial: bool = False) ->
     fields = {**raw, "kind": kind, "partial": partial, "data": raw.get("data") or {}}
     if kind == SECRET:
         fields["data"] = {key: fingerprint(value) for key, value in decode_secret_data(raw).items()}
+    if kind.group == KORC_GROUP and (status := raw.get("status")):
+        conditions = status.get("conditions") or ()
+        readable = [{**each, "message": simplify_bodies(each.get("message", ""))} for each in conditions]
+        fields["status"] = {**status, "conditions": readable}
     return Child.model_validate(fields)
 
 

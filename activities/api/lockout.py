@@ -20,6 +20,7 @@ from typing import Any, Self
 
 from pydantic import AwareDatetime, Field, ValidationError
 
+from activities.api.commands import shorten
 from activities.api.meta import Model
 from activities.api.order import OrderRef
 
@@ -307,7 +308,7 @@ def take_within[Item](limit: int, items: Iterable[Item], text_of: Callable[[Item
 
 
 def truncate_report_message(message: str) -> str:
-    return message.encode()[:_LONGEST_MESSAGE].decode(errors="ignore")
+    return shorten(message, _LONGEST_MESSAGE)
 
 
 def _parse_report(text: str, requested_at: datetime) -> LockoutReport | None:

@@ -105,9 +105,3 @@ def fairness_key(order: OrderRef, *, is_assigned: bool) -> str:
     namespace = order.namespace if is_assigned else "(unassigned)"
     key = namespace + (f"@{order.cluster}" if order.cluster else "")
     return key if len(key.encode()) <= 64 else hashlib.sha256(key.encode()).hexdigest()
-
-
-def truncate_to_bytes(text: str, limit: int = 180) -> str:
-    """Truncates to `limit` bytes. The server rejects oversized texts such as summaries, which would stall the run."""
-    raw = text.encode()
-    return text if len(raw) <= limit else raw[: limit - 3].decode(errors="ignore") + "…"

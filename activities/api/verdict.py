@@ -17,6 +17,7 @@ from typing import Any
 
 from pydantic import Field
 
+from .commands import shorten
 from .meta import Model
 
 DELETING = "Deleting"
@@ -89,8 +90,5 @@ def not_ready(type_: str, reason: str, message: str, requeue_after: float | None
 
 
 def cut(message: str) -> str:
-    """Truncates the message to `MESSAGE_LIMIT` bytes on a character boundary, and marks the cut."""
-    raw = message.encode()
-    if len(raw) <= MESSAGE_LIMIT:
-        return message
-    return raw[: MESSAGE_LIMIT - len(_CUT.encode())].decode(errors="ignore") + _CUT
+    """Shortens the message to the size that a condition may have."""
+    return shorten(message, MESSAGE_LIMIT, _CUT)

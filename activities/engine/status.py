@@ -6,9 +6,9 @@ workflow keeps it like any other condition, and `report` replaces it with the st
 
 import json
 
+from activities.api.commands import shorten
 from activities.api.conditions import READY, WORKLOADS_CURRENT
 from activities.api.declaration import OrderKind
-from activities.api.naming import truncate_to_bytes
 from activities.api.payloads import ObservedOrder
 from activities.api.requests import LAST_RESYNC
 from activities.clients.kube.cluster import Object
@@ -53,6 +53,4 @@ def is_own(kind: OrderKind, condition: Object) -> bool:
 
 def _shortened(condition: Object) -> Object:
     limits = _LONGEST_TEXTS.items()
-    return condition | {
-        field: truncate_to_bytes(condition[field], most) for field, most in limits if field in condition
-    }
+    return condition | {field: shorten(condition[field], most) for field, most in limits if field in condition}

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from deploy.local import kube
+from tests.support.pasting import HOSTILE_NAMES, pasted_arguments
 from tests.support.stack import browser
 from tests.support.stack.databases import estate, sealed
 from tests.support.stack.services import Service, account, catalog
@@ -51,6 +52,15 @@ async def test_timeline_of_a_ready_order_shows_its_provisioning_steps(
         ):
             await window.shows(f"{await page(real_stack, made.workflow_id)}/timeline", "admit", *steps, "report")
         await window.picture(images(tmp_path) / "temporal-service.png")
+
+
+@pytest.mark.parametrize("name", HOSTILE_NAMES)
+async def test_project_name_is_one_argument_of_the_command_in_the_current_details(real_stack, tenants, name):
+    order = tenants().order("KeystoneProject", unique("named"), projectName=name, existing=True)
+    await (await order.place()).reads("ProjectReady", "ProjectNotAllowed")
+    async with browser.opened() as window:
+        text = await window.shows(f"{await page(real_stack, order.workflow_id)}/user-metadata", "plane assign")
+    assert pasted_arguments(text)[-2:] == ["--project", name]
 
 
 @pytest.mark.row("T08")

@@ -17,10 +17,11 @@ from typing import Any
 import click
 from click import Argument, Context, Option, Parameter
 
+from activities.api.commands import on_one_line
 from activities.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE
 from worker.cli import FILES, arguments, resolve, verbs
 from worker.cli.manifests.commands import install, new
-from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
+from worker.cli.output.errors import CommandError, print_stderr
 from worker.cli.plane.group import plane
 from worker.cli.selftest.command import selftest
 from worker.cli.verbs import PLACE, TIMEOUT, ClusterCommand, MainGroup, output
@@ -132,7 +133,7 @@ def _version(output: str, client: bool, **where: Any) -> None:
     if output == "text":
         click.echo(f"{PROGRAM} {version()}")
     if not client and (operator := _operator_version(**where)):
-        versions["operatorVersion"] = sanitize_line(operator)
+        versions["operatorVersion"] = on_one_line(operator)
         if output == "text":
             print_stderr(f"operator {operator}")
     if output == "json":

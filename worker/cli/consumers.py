@@ -17,9 +17,8 @@ from activities.workloads import replacements
 from activities.workloads.consumers import Consumer, Owner, Pod, ReplacedSecret, last_write, pods_in
 from worker.cli.cluster.clients import CliClients, describe_error, is_forbidden
 from worker.cli.cluster.orders import Order, format_time_with_distance
-from worker.cli.output.errors import runs_elsewhere
 from worker.cli.output.names import join_truncated
-from worker.cli.output.show import Advice
+from worker.cli.output.suggestions import kubectl
 
 # -- replacements ------------------------------------------------------------------------------------------------------
 # Reads from an order's status when its credential was last replaced, and how long an earlier one can work.
@@ -98,7 +97,7 @@ class StaleWorkload(Model):
     name: str
     expires: datetime | None
     message: str
-    remedy: Advice
+    remedy: str
 
 
 def has_credential(order: Order) -> bool:
@@ -136,7 +135,7 @@ def skipped_namespaces_message(namespaces: Sequence[str], error: ClusterError) -
 
 
 def skipped_on(targets: Sequence[str]) -> str:
-    return runs_elsewhere(
+    return (
         f"{_SKIPPED} on {join_truncated(targets)}: use `c5c3-orders explain` with your own kubeconfig for that cluster"
     )
 
@@ -160,7 +159,7 @@ def _describe_workload(clients: CliClients, order: Order, owner: Owner, consumer
 def _restart_advice(owner: Owner, namespace: str) -> str:
     if owner.api_version == "apps/v1" and owner.kind in _ROLLED_OUT:
         target = f"{owner.kind.lower()}/{owner.name}"
-        return shlex.join(["kubectl", "-n", namespace, "rollout", "restart", target])
+        return f"{kubectl()} {shlex.join(['-n', namespace, 'rollout', 'restart', target])}"
     # Do not suggest a command that deletes these pods, because a Job would lose its work, and a bare pod would not be
     # recreated.
     if owner.kind == "Job":

@@ -7,6 +7,7 @@ import base64
 import re
 import sys
 
+from activities.api.commands import CONTROL_CHARACTERS
 from activities.api.declaration import OrderKind
 from activities.api.kinds import EXTERNAL_SECRET, SECRET
 from activities.api.meta import Meta
@@ -17,7 +18,7 @@ from activities.delivery.secret import delivered_name
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, is_forbidden
-from worker.cli.output.errors import CONTROL_CHARACTERS, CommandError, print_stderr
+from worker.cli.output.errors import CommandError, print_stderr
 
 MAIN_KEYS = ("clouds.yaml", "transport_url", "url")
 """The keys that hold a whole login. A Secret has at most one."""

@@ -14,7 +14,7 @@ from click.shell_completion import CompletionItem
 
 from activities.api.kinds import Kind
 from worker.cli import arguments
-from worker.cli.output import errors
+from worker.cli.output import errors, suggestions
 from worker.runtime.imports import importing
 
 TENANTS = "For tenants"
@@ -114,9 +114,6 @@ class MainGroup(OrderedGroup):
             _write_commands(formatter, title, commands)
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
-        # `openbao` passes its arguments on, and only its steps that start with `setup` accept the cluster options.
-        names = [name for name, each in self.commands.items() if _accepts_cluster_options(each)]
-        errors.remember_commands([*names, "openbao setup"], [str(each.name) for each in self._sections[TENANTS]])
         # Detect JSON output (`-o json`, `-ojson`, `-Ao json`, `--output=json`) here, because a usage error can occur
         # before click has parsed that option.
         ctx.meta["json"] = bool(re.search(r" (-[Aw]*o[ =]?|--output[ =])json ", f" {' '.join(args)} "))
@@ -145,10 +142,6 @@ class MainGroup(OrderedGroup):
         finally:
             # Flush now, because click handles a closed pipe quietly, whereas Python would report it at exit.
             print(end="", flush=True)
-
-
-def _accepts_cluster_options(command: click.Command) -> bool:
-    return isinstance(command, click.Group) or set(CLUSTER) <= set(command.params)
 
 
 def _move_command_first(args: list[str]) -> list[str]:
@@ -261,13 +254,13 @@ CLUSTER = (
         ["--kubeconfig"],
         type=click.Path(path_type=Path, dir_okay=False),
         envvar="C5C3_KUBECONFIG",
-        callback=errors.remember_option,
+        callback=suggestions.remember_option,
         help="The kubeconfig file. Default: KUBECONFIG, or ~/.kube/config.",
     ),
     Option(
         ["--context"],
         metavar="NAME",
-        callback=errors.remember_option,
+        callback=suggestions.remember_option,
         help="The kubeconfig context for the management cluster.",
     ),
 )

@@ -16,6 +16,7 @@ from activities.api import probed_login, search
 from activities.keystone import findings
 from deploy.local import kube
 from tests.support.fakes.external_secrets import STORE_FINALIZER
+from tests.support.pasting import HOSTILE_NAMES, pasted_arguments
 from tests.support.stack.admins import administrator, saved
 from tests.support.stack.broken_installation import a_kind_unserved, a_right_revoked
 from tests.support.stack.people import editor
@@ -203,6 +204,17 @@ async def test_advice_that_a_target_clusters_tenant_passes_on_is_for_its_own_nam
             (advice,) = (each["help"] for each in conditions if each["reason"] == reason)
             command = command_in(advice, "c5c3-orders").replace("ROLE,...", ROLE).replace("NAME@DOMAIN", GROUP)
             assert "team-a@edge-1: now has" in await Shell(real_stack, tmp_path).run(f"{command} --dry-run")
+
+
+@pytest.mark.parametrize("name", HOSTILE_NAMES)
+async def test_project_name_is_one_argument_in_explain_and_list(real_stack, tenants, shell, name):
+    order = tenants().order("KeystoneProject", unique("named"), projectName=name, existing=True)
+    await (await order.place()).reads("ProjectReady", "ProjectNotAllowed")
+    options = f"-n {order.namespace} --kubeconfig {kube.kubeconfig(real_stack.stack, 'management')}"
+    for command in (f"explain ksproj/{order.name}", "list ksproj"):
+        printed = await shell.run(f"c5c3-orders {command} {options} || true")
+        line = next(line for line in printed.splitlines() if "ProjectNotAllowed" in line and "plane assign" in line)
+        assert pasted_arguments(line)[-2:] == ["--project", name]
 
 
 async def own_plane_reports(stage, reason, text=""):

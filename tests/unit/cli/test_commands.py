@@ -119,19 +119,31 @@ def test_command_in_an_error_repeats_the_context_and_can_be_run(server):
     assert "is Ready" in run(command).stdout
 
 
-@pytest.mark.parametrize(("reads_plane", "option"), [(True, " --context=prod"), (False, "")])
-def test_context_that_cannot_read_the_plane_is_repeated_only_in_a_tenants_commands(server, reads_plane, option):
+@pytest.mark.parametrize(("reads_plane", "option"), [(True, "--context=prod "), (False, "")])
+@pytest.mark.parametrize(("reason", "verb"), [("NamespaceNotAssigned", "plane assign"), ("Paused", "unpause")])
+def test_context_that_cannot_read_the_plane_is_repeated_only_in_a_tenants_commands(
+    server, reads_plane, option, reason, verb
+):
     server.add_order("keystoneusers", "b")
     order = server.objects["keystoneusers", "b"]
     order["spec"]["controlPlaneRef"]["namespace"] = "openstack"
-    commands = "c5c3-orders@ resync b, kubectl@ -n a get x, c5c3-orders% revoke a, kubectl% -n a-plane delete x"
-    order["status"]["conditions"][0] |= {"status": "False", "message": re.sub("[@%]", "", commands)}
+    order["status"]["conditions"][0] |= {"status": "False", "reason": reason}
     respond = server.respond
     if not reads_plane:
         forbidden = 403, {"kind": "Status", "reason": "Forbidden"}
         server.respond = lambda path, body: forbidden if "/openstack/" in path else respond(path, body)
-    printed = " ".join(run("explain ksuser/b --context prod").stdout.split())
-    assert commands.replace("@", " --context=prod").replace("%", option) in printed
+    (condition, *_) = json.loads(run("explain ksuser/b --context prod -o json").stdout)["conditions"]
+    assert f"`c5c3-orders {'--context=prod ' if verb == 'unpause' else option}{verb} " in condition["help"]
+
+
+@pytest.mark.parametrize("option", ["", " --context prod"])
+def test_command_in_a_status_gets_no_context_and_explain_says_so(server, option):
+    server.add_order("keystoneusers", "b")
+    message = "Run `c5c3-orders resync KeystoneUser:a/b`."
+    server.objects["keystoneusers", "b"]["status"]["conditions"][0] |= {"status": "False", "message": message}
+    printed = run(f"explain ksuser/b{option}").stdout
+    assert message in printed
+    assert ("use your default context" in printed) == bool(option)
 
 
 def test_version_adds_the_operators_and_keeps_stdout_and_the_exit_code(server, monkeypatch):

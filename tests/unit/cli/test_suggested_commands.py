@@ -1,5 +1,6 @@
 """The advice that depends on the installation or on the order. tests/e2e/outages runs the commands."""
 
+import asyncio
 import re
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -8,6 +9,7 @@ import pytest
 
 from activities.api.controlplane import ControlPlane
 from activities.api.kinds import CONTROL_PLANE, KEYSTONE_USER, KORC_PROJECT, SECRET
+from activities.api.order import OrderRef
 from activities.api.ownership import describe_foreign_child
 from activities.clients.errors import ClusterError, NotServed
 from activities.keystone import messages
@@ -20,7 +22,7 @@ from worker.cli.cluster.clients import settings
 from worker.cli.cluster.orders import order_of
 from worker.cli.doctor import installation, orders, permissions, stores
 from worker.cli.explain.remedies import chapters
-from worker.cli.output.errors import sanitize_line
+from worker.cli.output.suggestions import cli, kubectl, with_cluster_options
 from worker.runtime.installation import Installation
 
 FORBIDDEN = ClusterError("listing", 403, "Forbidden", "")
@@ -78,10 +80,10 @@ async def remedy_for_crd(cluster, kind, given):
 async def test_install_command_keeps_the_operators_namespace_and_the_cluster():
     given = settings(operator_namespace="ops")
     where = "'--kubeconfig=/my config' --context=prod"
-    command = f"`c5c3-orders {where} install --operator-namespace ops | kubectl {where} apply --server-side"
+    command = f"`c5c3-orders install --operator-namespace ops {where} | kubectl {where} apply --server-side"
     with given_options("--kubeconfig=/my config", "--context=prod"):
-        assert command in sanitize_line((await permissions.checks(empty_cluster(), given, "", "admin"))[0].remedy)
-        assert command in sanitize_line(await remedy_for_crd(empty_cluster(), KEYSTONE_USER, given))
+        assert command in (await permissions.checks(empty_cluster(), given, "", "admin"))[0].remedy
+        assert command in await remedy_for_crd(empty_cluster(), KEYSTONE_USER, given)
     assert "--serve NAMESPACE --operator-namespace ops" in await remedy_for_crd(
         empty_cluster(), CONTROL_PLANE, settings()
     )
@@ -119,20 +121,10 @@ def test_deleting_a_foreign_object_is_suggested_only_if_it_manages_nothing(kind,
     assert ("or delete the object" in advice, "including the data" in advice) == (is_offered, not is_offered)
 
 
-@pytest.mark.parametrize(
-    "text",
-    [
-        "c5c3-orders% doctor, and then c5c3-orders% resync KeystoneUser:a/b",
-        "Run `c5c3-orders% openbao setup-eso-tenant a --url U --kubeconfig FILE`.",
-        "kubectl% -n ops exec deployment/c5c3-orders -- c5c3-orders doctor",
-        "c5c3-orders openbao setup-database-tenant a cp --context prod",
-        "the server of `c5c3-orders run` is down",
-        "If c5c3-orders manages it, start `c5c3-orders worker`",
-    ],
-)
-def test_context_is_added_once_and_only_to_commands_for_the_same_cluster(text):
+def test_context_is_added_only_to_the_first_command_because_a_later_one_may_be_a_value():
     with given_options("--context=prod"):
-        assert sanitize_line(sanitize_line(text.replace("%", ""))) == text.replace("%", " --context=prod")
+        completed = with_cluster_options("Run `c5c3-orders plane assign a/b c --project 'kubectl get pods'`.")
+    assert completed == "Run `c5c3-orders --context=prod plane assign a/b c --project 'kubectl get pods'`."
 
 
 @pytest.mark.parametrize("cluster", ["", "edge"])
@@ -142,8 +134,8 @@ async def test_kubectl_commands_for_a_target_cluster_get_no_context(cluster):
     with given_options("--context=prod"):
         (check,) = orders.force_deleted_orders({("a", cluster): [order]})
         hint = await assignments._existing_namespaces(clusters, None, "pr-*", cluster)
-        printed = sanitize_line(check.remedy), check.model_dump()["remedy"], sanitize_line(hint)
-    assert [text.count("kubectl --context=prod") for text in printed] == ([0, 0, 0] if cluster else [3, 3, 1])
+        printed = check.remedy, hint
+    assert [text.count("kubectl --context=prod") for text in printed] == ([0, 0] if cluster else [3, 1])
 
 
 async def test_commands_for_another_machine_or_kubeconfig_get_no_context():
@@ -152,34 +144,39 @@ async def test_commands_for_another_machine_or_kubeconfig_get_no_context():
         (unchecked,) = await permissions.checks(forbidding, settings(), "", "admin")
         on_laptop = installation.report_unreachable(Installation(login="admin"), "ops")
         for text in (unchecked.remedy, on_laptop.text, consumers.skipped_on(["edge"])):
-            assert re.search("`c5c3-orders (doctor|explain)`", sanitize_line(f"-> {text}"))
+            assert re.search("`c5c3-orders (doctor|explain)`", text)
         in_pod = installation.report_unreachable(Installation(), "ops")
-        assert "kubectl --context=prod -n ops exec" in sanitize_line(in_pod.text)
+        assert "kubectl --context=prod -n ops exec" in in_pod.text
 
 
 async def test_advice_to_start_the_operator_has_the_context(monkeypatch):
     monkeypatch.setattr(installation, "observe_lease_renewal", AsyncMock(return_value=("", False)))
     with given_options("--context=prod"):
         (check,) = await installation._check_watcher(SimpleNamespace(get=AsyncMock(return_value=None)), "ops")
-        assert sanitize_line(check.remedy).endswith("start `c5c3-orders --context=prod run`")
+        assert check.remedy.endswith("start `c5c3-orders --context=prod run`")
+
+
+async def test_command_that_a_thread_builds_has_the_context():
+    with given_options("--context=prod"):
+        assert await asyncio.to_thread(cli) == "c5c3-orders --context=prod"
+    assert cli() == "c5c3-orders"
 
 
 def test_kubeconfig_from_the_environment_is_repeated_only_for_kubectl(monkeypatch):
     monkeypatch.setenv("C5C3_KUBECONFIG", "k")
     with given_options():
-        assert (
-            sanitize_line("c5c3-orders install | kubectl apply") == "c5c3-orders install | kubectl --kubeconfig=k apply"
-        )
+        assert (cli(), kubectl()) == ("c5c3-orders", "kubectl --kubeconfig=k")
 
 
 def test_every_command_in_the_remedies_gets_the_context():
+    ref = OrderRef.parse("KeystoneUser:a/b")
+    rows = [row for part in chapters() for table in part.tables for row in table.reasons.values()]
     with given_options("--context=prod"):
-        helps = [
-            sanitize_line(row.help) for part in chapters() for table in part.tables for row in table.reasons.values()
-        ]
+        helps = [row.for_order(ref, "", "") for row in rows]
     assert set(re.findall(r"`(?:kubectl|c5c3-orders) ([-\w=]+`?)", " ".join(helps))) <= {
         "--context=prod",
         "run",
         "run`",
+        "openbao",
         "openbao`",
     }

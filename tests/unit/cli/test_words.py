@@ -154,7 +154,7 @@ def test_commands_in_remedies_name_the_explained_order() -> None:
 @pytest.mark.parametrize(("reason", "remedies_shown"), [("NamespaceNotAssigned", 1), ("ProjectCollision", 0)])
 def test_explain_prints_a_remedy_only_for_reasons_whose_message_lacks_one(reason: str, remedies_shown: int) -> None:
     conditions = (("ProjectReady", "False", reason, "words"), ("Ready", "False", "NotAllReady", "ProjectReady is not."))
-    explained = report._conditions(order().ref, raw(*conditions))
+    explained = report._conditions(order().ref, raw(*conditions), is_tenant=False)
     out = io.StringIO()
     printing.print_report(
         Console(file=out), report.ExplainReport(workflow_id="id", order=order(*conditions), conditions=explained)

@@ -21,6 +21,7 @@ from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, is_forbidden
 from worker.cli.cluster.orders import Order, validated_body
 from worker.cli.output.errors import CommandError, print_stderr
+from worker.cli.output.suggestions import cli
 
 ATTEMPTS = 10
 _QUIET_SECONDS = 3.0
@@ -131,7 +132,7 @@ class SelectedOrder:
 
     def suggest(self, verb: str) -> str:
         """Returns a command for this order."""
-        return shlex.join(("c5c3-orders", verb, self.ref.workflow_id))
+        return f"{cli()} {verb} {shlex.quote(self.ref.workflow_id)}"
 
     def keeps_changing(self) -> CommandError:
         return CommandError(f"{self.ref.workflow_id} keeps changing and could not be annotated; try again")
@@ -144,7 +145,7 @@ class SelectedOrder:
             return f"{fact}. It reports {self.order.cause}"
         return (
             f"{fact}. Either a step keeps failing, which `{self.suggest('explain')}` will show within a few minutes,"
-            " or no worker is running, which the platform team can check with `c5c3-orders doctor`"
+            f" or no worker is running, which the platform team can check with `{cli()} doctor`"
         )
 
     async def _read_again(self) -> None:

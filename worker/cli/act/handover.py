@@ -25,6 +25,7 @@ from worker.cli.cluster.reads import Record, in_batches, plane_namespaces, read_
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
 from worker.cli.output.names import qualified_namespace
+from worker.cli.output.suggestions import cli
 
 
 class HandOverResult(Model):
@@ -123,7 +124,7 @@ def _print_text(result: HandOverResult) -> None:
         if not result.dry_run:
             show.console().print(
                 "Credentials that the earlier namespace received can still work. To revoke them, run"
-                " `c5c3-orders rotate --now` for each order that has a Secret, once it is Ready."
+                f" `{cli()} rotate --now` for each order that has a Secret, once it is Ready."
             )
     else:
         show.console().print("There is nothing to hand over.")

@@ -12,6 +12,7 @@ from worker.cli.cluster.clients import CliClients
 from worker.cli.cluster.orders import age
 from worker.cli.explain import runs
 from worker.cli.output.errors import CommandError
+from worker.cli.output.suggestions import cli
 
 
 async def signal_resync(clients: CliClients, ref: OrderRef) -> None:
@@ -57,5 +58,5 @@ async def _no_answer_message(client: Client, task_queue: str, ref: OrderRef, sec
     last = pollers[0].last_access_time.ToDatetime(UTC)
     return (
         f"{fact}: {pollers[0].identity} last polled the task queue {task_queue} {age(last)} ago. If that worker is"
-        " still running, the reconciliation continues, and `c5c3-orders explain ORDER` shows the current step"
+        f" still running, the reconciliation continues, and `{cli()} explain ORDER` shows the current step"
     )

@@ -12,6 +12,7 @@ from activities.keystone.messages import delete_credential
 from worker.cli.audit.inventory import AuditFinding, Inventory, OwnedChild, Problem
 from worker.cli.audit.keystone_state import CredentialState, Grant, KeystoneState
 from worker.cli.keystone import login
+from worker.cli.output.suggestions import cli
 
 Ids = Mapping[tuple[Kind, str], str]
 """The Keystone ids of children, by kind and name."""
@@ -131,7 +132,7 @@ def _check_ordered_roles(
             continue
         if state.is_gone(grant.actor, grant.actor_id) or state.is_gone("role", grant.role_id):
             text = f"{_describe_actor(grant, state)} or {_describe_role_and_scope(grant, state)} is not in Keystone"
-            remedy = f"To see which one is missing and what to do: c5c3-orders resync {owned.ref.workflow_id}"
+            remedy = f"To see which one is missing and what to do: {cli()} resync {owned.ref.workflow_id}"
         else:
             text = f"{_describe_actor(grant, state)} lacks {_describe_role_and_scope(grant, state)}"
             remedy = _role_command("add", grant)
@@ -152,7 +153,7 @@ def _check_ordered_credentials(
         lockout = inventory.lockout_of(owned.order)
         # Only the current credential needs a replacement, because previous ones are no longer needed.
         is_needed = not lockout and child.status.id == application_credential_of(owned.order.status).id
-        rotation = f"c5c3-orders rotate --now {owned.ref.workflow_id}"
+        rotation = f"{cli()} rotate --now {owned.ref.workflow_id}"
         if found is CredentialState.UNUSABLE:
             text = f"{named} lists a deleted role, so it no longer works, and K-ORC cannot delete it"
             deletion = delete_credential(state.url, user, child.status.id)
@@ -164,7 +165,7 @@ def _check_ordered_credentials(
         elif found is CredentialState.MISSING and is_needed:
             yield owned.finding(Problem.MISSING, f"{named} is not in Keystone", rotation, confirmable=True)
         elif found is CredentialState.PRESENT and lockout and not lockout.undo:
-            remedy = f"Its deletion has not finished: c5c3-orders explain {owned.ref.workflow_id}"
+            remedy = f"Its deletion has not finished: {cli()} explain {owned.ref.workflow_id}"
             yield not_revoked_finding(owned, f"{named} still exists in Keystone", remedy)
 
 

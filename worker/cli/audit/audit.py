@@ -41,6 +41,7 @@ from worker.cli.keystone.config import AdminCloud
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
 from worker.cli.output.names import join_truncated
+from worker.cli.output.suggestions import cli, with_cluster_options
 
 # -- resync ------------------------------------------------------------------------------------------------------------
 # `audit --resync`: brings the findings into the orders' status.
@@ -177,7 +178,7 @@ async def run_audit(
     findings = {finding for result in results.values() for finding in result.findings}
     errors = [failure.sentence for failure in inventory.failed_lists]
     errors += [leftovers.describe_unlisted(kind, error) for kind, error in inventory.unlisted.items()]
-    unchecked = _fold({not_checked(error, _SEE_DOCTOR) for error in errors})
+    unchecked = _fold({not_checked(error, with_cluster_options(_SEE_DOCTOR)) for error in errors})
     for result in results.values():
         folded = _fold(result.unchecked)
         unchecked += folded
@@ -281,7 +282,7 @@ class _Audit:
                 try:
                     result = await self._audit_keystone(plane, inventory, suspects)
                 except Exception as error:
-                    result = _unchecked_plane(plane.key, describe_error(error), _SEE_DOCTOR)
+                    result = _unchecked_plane(plane.key, describe_error(error), with_cluster_options(_SEE_DOCTOR))
             result.errors = [f"ControlPlane {plane.key}: {line}" for line in result.errors]
             result.skipped = [f"ControlPlane {plane.key}: {line}" for line in result.skipped]
             return result
@@ -311,7 +312,7 @@ class _Audit:
         unlisted = {kind: error for kind, error in searched.unlisted.items() if inventory.has_all(kind)}
         failed = [*searched.failed, *starmap(leftovers.describe_unlisted, unlisted.items())]
         errors = [*searched.forbidden, *failed]
-        unchecked = {not_checked(error, _SEE_DOCTOR) for error in failed}
+        unchecked = {not_checked(error, with_cluster_options(_SEE_DOCTOR)) for error in failed}
         return ComparisonResult(findings=findings, errors=errors, unchecked=unchecked)
 
     async def _audit_openbao(self, planes: list[ControlPlane], inventory: Inventory) -> ComparisonResult:
@@ -406,7 +407,7 @@ def _find_orders_without_children(
                 problem=Problem.MISSING,
                 order=order.ref.workflow_id,
                 text="the order is Ready, but has no K-ORC object",
-                remedy=f"c5c3-orders doctor, and then c5c3-orders resync {order.ref.workflow_id}",
+                remedy=f"{cli()} doctor, and then {cli()} resync {order.ref.workflow_id}",
             )
 
 

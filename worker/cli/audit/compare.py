@@ -21,6 +21,7 @@ from worker.cli.audit import access, unread
 from worker.cli.audit.inventory import AuditFinding, Inventory, OwnedChild, Problem
 from worker.cli.audit.keystone_state import NOUNS, AcceptedAccess, KeystoneState, ResourcesToRead
 from worker.cli.keystone.lists import Row
+from worker.cli.output.suggestions import cli, kubectl, with_cluster_options
 
 # -- imports -----------------------------------------------------------------------------------------------------------
 # Compares what orders use and do not make: existing projects, roles, groups and domains.
@@ -113,7 +114,7 @@ def moved_project(plane: ControlPlane, owned: OwnedChild, row: Row, state: Keyst
             remedy += f". Otherwise: openstack domain set --name={quote(domain)} {row['domain_id']}"
     elif not is_current(*ordered):
         name, domain = ordered
-        remedy += f". If the order was edited instead: c5c3-orders explain {owned.order.ref.workflow_id}"
+        remedy += f". If the order was edited instead: {cli()} explain {owned.order.ref.workflow_id}"
     else:
         return
     text = (
@@ -252,7 +253,7 @@ def _declared_fields(owned: OwnedChild) -> Row:
 def _kubectl_command(verb: str, owned: OwnedChild) -> str:
     kind = owned.child.kind
     meta = owned.child.metadata
-    return f"kubectl -n {meta.namespace} {verb} {kind.plural}.{kind.group} {meta.name}"
+    return f"{kubectl()} -n {meta.namespace} {verb} {kind.plural}.{kind.group} {meta.name}"
 
 
 def _service_spec(owned: OwnedChild) -> KeystoneServiceSpec | None:
@@ -284,7 +285,9 @@ def _report_missing(
         yield owned.finding(Problem.MISSING, text, if_missing, confirmable=True)
     elif owned.child.status.resource.get("serviceID") in state.rows["service"]:
         # Report a missing endpoint only if its service exists, because a missing service has its own finding.
-        yield owned.finding(Problem.MISSING, text, command_to_recreate(owned.child), confirmable=True)
+        yield owned.finding(
+            Problem.MISSING, text, with_cluster_options(command_to_recreate(owned.child)), confirmable=True
+        )
 
 
 def _is_locked_out(resource_type: str, owned: OwnedChild, plane: ControlPlane, lockout: Lockout) -> bool:

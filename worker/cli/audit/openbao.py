@@ -29,6 +29,7 @@ from worker.cli.audit.inventory import AuditFinding, ComparisonResult, Inventory
 from worker.cli.cluster.orders import Order
 from worker.cli.keystone.lists import for_each
 from worker.cli.output.errors import CommandError
+from worker.cli.output.suggestions import cli, with_cluster_options
 
 _IF_OURS = "Unless it belongs to another management cluster"
 _CHECK_POLICY = (
@@ -173,7 +174,7 @@ def _check_database_roles(
                 problem=Problem.MISSING,
                 order=order.ref.workflow_id,
                 text=f"the role {role} is not in OpenBao, so no new credential can be issued",
-                remedy=f"c5c3-orders resync {order.ref.workflow_id}",
+                remedy=f"{cli()} resync {order.ref.workflow_id}",
             )
     if not inventory.has_all(VAULT_DYNAMIC_SECRET):
         return
@@ -215,7 +216,7 @@ def _report_unused_role(role: str, possible_owner: Order | None) -> AuditFinding
             problem=Problem.NO_ORDER,
             order=name,
             text=f"the role {role} in OpenBao is named after this order, but no child object links the two",
-            remedy=f"c5c3-orders explain {name}",
+            remedy=f"{cli()} explain {name}",
             is_note=True,
         )
     # Without -sync, OpenBao only queues the revocation, so a failure would go unnoticed.
@@ -294,6 +295,6 @@ def _check_backups(
             without_order.discard(failed)
             yield lister.unchecked(failed, owned.ref.workflow_id)
         else:
-            remedy = command_to_recreate(owned.child)
+            remedy = with_cluster_options(command_to_recreate(owned.child))
             yield owned.finding(Problem.MISSING, f"the backup {key} is not in OpenBao", remedy)
     yield from map(lister.unchecked, without_order)

@@ -18,6 +18,7 @@ from worker.cli.keystone import login
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.lists import for_each
 from worker.cli.output.names import qualified_namespace
+from worker.cli.output.suggestions import cli
 
 _SECONDS = 15.0
 
@@ -101,7 +102,7 @@ def _advice_to_keep(plane: ControlPlane, project: ManagedProject, actual: Mappin
     namesake = projects.allowed_project_named(entry.allowed_projects, name)
     if listed is None and namesake and namesake.id != child.status.id:
         return f"to keep the project's limits, rename it, because in projectQuotas {name!r} stands for {namesake.id}"
-    assign = ["c5c3-orders", "plane", "assign", plane.key]
+    assign = ["plane", "assign", plane.key]
     place = qualified_namespace(ref.namespace, ref.cluster)
     options = [f"--quota={service}.{key}={limit}" for service in actual for key, limit in actual[service].items()]
     commands = [[*assign, place, f"--for-project={listed or name}", *options]]
@@ -114,4 +115,4 @@ def _advice_to_keep(plane: ControlPlane, project: ManagedProject, actual: Mappin
             options = [f"--project={each.name}", f"--project-domain={each.domain_name}", f"--project-id={each.id}"]
             commands.append([*assign, place, *options])
         commands.insert(0, exact)
-    return f"to keep the project's limits, run: {' && '.join(map(shlex.join, commands))}"
+    return "to keep the project's limits, run: " + " && ".join(f"{cli()} {shlex.join(words)}" for words in commands)

@@ -11,8 +11,8 @@ from activities.api.kinds import NAMESPACE
 from activities.api.prefixes import matching_entry_names
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster, namespaces_of
-from worker.cli.output.errors import runs_elsewhere
 from worker.cli.output.names import join_truncated, qualified_namespace
+from worker.cli.output.suggestions import kubectl
 
 # -- prefixes ----------------------------------------------------------------------------------------------------------
 # Tells the platform team what an assignment with a prefix, such as `pr-*`, allows.
@@ -50,8 +50,9 @@ async def _existing_namespaces(clusters: Clusters, plane: ControlPlane, prefix: 
         listed = await (await clusters.get(cluster)).list(NAMESPACE, metadata_only=True)
     except ClusterError, BadKubeconfig, UnregisteredCluster:
         # This is normal for a target cluster, whose registration has no permission to list namespaces.
-        advice = f"To see which existing namespaces match {subject}, run `kubectl get namespaces`"
-        return runs_elsewhere(f"{advice} on cluster {cluster}") if cluster else f"{advice} on the management cluster"
+        program = "kubectl" if cluster else kubectl()
+        where = f"cluster {cluster}" if cluster else "the management cluster"
+        return f"To see which existing namespaces match {subject}, run `{program} get namespaces` on {where}"
     matches = []
     for name in sorted(namespace["metadata"]["name"] for namespace in listed["items"]):
         if prefix in matching_entry_names(name, plane.namespace) and (entry := plane.assignment(name, cluster)):
@@ -94,5 +95,5 @@ def without_project_id(url: str) -> str:
 
 
 def patch_command(plane: ControlPlane, urls: dict[str, str]) -> str:
-    patch = json.dumps({"spec": {"quotaEndpoints": urls}}, separators=(",", ":"))
-    return f"kubectl -n {plane.namespace} patch controlplane {plane.metadata.name} --type merge -p {shlex.quote(patch)}"
+    patch = shlex.quote(json.dumps({"spec": {"quotaEndpoints": urls}}, separators=(",", ":")))
+    return f"{kubectl()} -n {plane.namespace} patch controlplane {plane.metadata.name} --type merge -p {patch}"

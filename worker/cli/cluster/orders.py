@@ -11,6 +11,7 @@ from pydantic import Field
 
 from activities.api import conditions as status_writer
 from activities.api import gates
+from activities.api.commands import on_one_line
 from activities.api.conditions import PAUSED, READY
 from activities.api.controlplane import NOT_REPORTED
 from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER, Kind
@@ -25,7 +26,7 @@ from activities.clients.kube.clusters import Clusters, UnregisteredCluster, name
 from activities.kinds.controlplane.eligibility import is_manageable
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster.clients import CliClients, describe_error, is_forbidden
-from worker.cli.output.errors import CommandError, OrderNotFound, print_stderr, sanitize_line
+from worker.cli.output.errors import CommandError, OrderNotFound, print_stderr
 
 # -- validation --------------------------------------------------------------------------------------------------------
 # Validates each order that the CLI reads, with the worker's rules.
@@ -138,7 +139,7 @@ class Order(Model):
 
         If the order is not in `namespace`, its own namespace is included: `keystoneuser.c5c3.io/shop/owner`.
         """
-        return sanitize_line(f"{self.kind.lower()}.{CONTROL_PLANE.group}/{self.place.removeprefix(f'{namespace}/')}")
+        return on_one_line(f"{self.kind.lower()}.{CONTROL_PLANE.group}/{self.place.removeprefix(f'{namespace}/')}")
 
 
 class FailedList(Model):

@@ -31,6 +31,7 @@ from worker.cli.doctor.check import Check, fail, warn
 from worker.cli.doctor.stores import AREA
 from worker.cli.keystone.privileged_roles import is_privileged
 from worker.cli.output.names import join_truncated, qualified_namespace
+from worker.cli.output.suggestions import cli, with_cluster_options
 
 # -- allowed roles -----------------------------------------------------------------------------------------------------
 # Warns about privileged roles in `allowedRoles`. `plane assign` rejects them, but the API server accepts them.
@@ -51,7 +52,7 @@ def check_allowed_roles(plane: ControlPlane) -> list[Check]:
         removal = quote(f"{place}={','.join(roles)}")
         remedy = (
             "unless this is intended, delete the KeystoneRoleAssignments that grant such a role, and remove it from the"
-            f" ControlPlane's manifest or run: c5c3-orders plane unassign {plane.key} {removal}"
+            f" ControlPlane's manifest or run: {cli()} plane unassign {plane.key} {removal}"
         )
         warnings.append(warn(AREA, text, remedy))
     return warnings
@@ -242,7 +243,7 @@ def _missing_urls(plane: ControlPlane) -> list[Check]:
                 f"{plane.key}: the {service} quotas of {places} cannot be set, because spec.quotaEndpoints has no URL"
                 f" for {service}"
             )
-            command = projects.command_to_add_quota_url(plane, entries[0], service)
+            command = with_cluster_options(projects.command_to_add_quota_url(plane, entries[0], service))
             failures.append(fail(AREA, text, f"take the URL from the catalog: {command}"))
     return failures
 

@@ -25,6 +25,7 @@ from worker.cli.cluster.orders import Order
 from worker.cli.doctor.check import Check, fail, ok, report_error, skip, warn
 from worker.cli.doctor.stores import AREA
 from worker.cli.output.names import join_truncated
+from worker.cli.output.suggestions import cli, kubectl
 
 # -- connections and alarms --------------------------------------------------------------------------------------------
 # Connects the doctor to the brokers, and asks those of ordered vhosts for a memory or disk alarm.
@@ -43,7 +44,8 @@ class BrokerRef(NamedTuple):
 
     def command(self, *words: str, node: int = 0) -> str:
         """Returns a quoted shell command that runs `words` in one of the broker's pods."""
-        return shlex.join(["kubectl", "-n", self.namespace, "exec", f"{self.name}-server-{node}", "--", *words])
+        arguments = ["-n", self.namespace, "exec", f"{self.name}-server-{node}", "--", *words]
+        return f"{kubectl()} {shlex.join(arguments)}"
 
 
 class Unreachable(Exception):
@@ -316,7 +318,7 @@ def _warn_of_possible_use(ref: BrokerRef, user: IssuedUser, vhost: Child) -> Che
     text = f"{ref} has the user {user.name}, which has no User object but may still be in use"
     remedy = f"if no client needs the user, delete it: {ref.command('rabbitmqctl', 'delete_user', user.name)}"
     if order := order_from_labels(RABBITMQ_VHOST.kind, vhost.metadata.labels):
-        resync = shlex.join(["c5c3-orders", "resync", order.workflow_id])
+        resync = f"{cli()} resync {shlex.quote(order.workflow_id)}"
         remedy = f"run `{resync}` so that its order removes the user. If this warning remains, and {remedy}"
     return warn(AREA, text, remedy)
 

@@ -8,9 +8,7 @@ from pydantic import Field
 from activities.api.meta import Model
 from activities.clients.errors import ClusterError
 from worker.cli.cluster.clients import describe_error, is_forbidden
-from worker.cli.output.show import Advice
-
-AS_ADMINISTRATOR = "run `c5c3-orders doctor` as a cluster administrator"
+from worker.cli.output.suggestions import cli
 
 
 class CheckState(Enum):
@@ -31,7 +29,7 @@ class Check(Model):
     area: str
     state: CheckState
     text: str
-    remedy: Advice = ""
+    remedy: str = ""
     skipped: bool = False
     unneeded: str = Field("", exclude=True)
 
@@ -59,6 +57,11 @@ def fail(area: str, text: str, remedy: str = "") -> Check:
     return Check(area=area, state=CheckState.FAIL, text=text, remedy=remedy)
 
 
+def as_administrator() -> str:
+    """Returns the remedy for a check that the user is not allowed to make."""
+    return f"run `{cli()} doctor` as a cluster administrator"
+
+
 async def catch_check_errors(area: str, pending_checks: Awaitable[list[Check]], subject: str = "") -> list[Check]:
     """Awaits `pending_checks` and returns its results.
 
@@ -74,7 +77,7 @@ def report_error(area: str, error: Exception, subject: str = "") -> Check:
     """Returns the result for a check that has raised an error. `subject` names the item that was being checked."""
     text = f"{subject}: {describe_error(error)}" if subject else describe_error(error)
     if is_forbidden(error):
-        return warn(area, f"not checked: {text}", AS_ADMINISTRATOR)
+        return warn(area, f"not checked: {text}", as_administrator())
     if isinstance(error, ClusterError) and error.status in (429, 500):
         return fail(area, text, "check that kubectl can list the kind that the message names")
     return fail(area, text, "check the API server and its address")

@@ -34,9 +34,9 @@ from worker.cli.cluster.orders import Order
 from worker.cli.cluster.reads import in_batches, parse_control_planes
 from worker.cli.doctor import orders as doctor_orders
 from worker.cli.doctor import systems
-from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, catch_check_errors, fail, ok, skip, warn
+from worker.cli.doctor.check import Check, as_administrator, catch_check_errors, fail, ok, skip, warn
 from worker.cli.doctor.leftovers import describe_unlisted
-from worker.cli.output.errors import run_command, runs_elsewhere
+from worker.cli.output.suggestions import cli, cluster_options, kubectl
 from worker.runtime import installation
 from worker.runtime.installation import Installation
 from worker.runtime.startup import raise_if_server_fails
@@ -73,7 +73,7 @@ def advice(settings: CommandLineSettings, accounts: list[tuple[str, str]], *, ne
     if any(account != (namespace, ACCOUNT) for account in accounts):
         return ""
     serve = settings.serve_planes or ("NAMESPACE" if needs_planes else "")
-    command = install_command(serve, namespace, force=True)
+    command = install_command(serve, namespace, cluster_options(), force=True)
     return (
         f"Without Helm, run `{command}` with a CLI of the same version as the operator."
         " This overwrites manual changes to CRDs and roles"
@@ -169,9 +169,9 @@ def report_unreachable(installation: Installation, namespace: str) -> Check:
 
     That is no failure, because the watcher's Lease shows whether `installation` is working.
     """
-    command = runs_elsewhere("run `c5c3-orders doctor` on the same machine")
+    command = "run `c5c3-orders doctor` on the same machine"
     if not installation.login:
-        command = f"kubectl -n {namespace} exec deployment/c5c3-orders -- c5c3-orders doctor"
+        command = f"{kubectl()} -n {namespace} exec deployment/c5c3-orders -- c5c3-orders doctor"
     text = "the built-in Temporal server of `c5c3-orders run` is not reachable from here"
     return skip("temporal", f"{text}. To check it while it is running: {command}")
 
@@ -243,7 +243,7 @@ async def check_crds(
         if isinstance(answer, ClusterError)
     ]
     if hidden := [kind.plural for kind, answer in zip(kinds, answers, strict=True) if answer is None]:
-        checks.append(warn(area, f"you are not allowed to check the CRDs for {', '.join(hidden)}", AS_ADMINISTRATOR))
+        checks.append(warn(area, f"you are not allowed to check the CRDs for {', '.join(hidden)}", as_administrator()))
     count = f"{len(kinds) - len(unserved)} other" if unserved else len(kinds)
     checks = checks or [ok(area, f"all {count} CRDs are installed with the required API versions")]
     checks += [warn(area, text, f"{remedies[CONTROL_PLANE.group]}; then apply the orders again") for text in outdated]
@@ -255,7 +255,8 @@ async def check_crds(
 def _report_unlisted(area: str, kind: Kind, error: ClusterError) -> Check:
     remedy = (
         "until this is fixed, the orders that need this kind are not reconciled. Check the operator that provides it,"
-        f" and any conversion webhook: kubectl get crd {kind.plural}.{kind.group} -o jsonpath='{{.spec.conversion}}'"
+        f" and any conversion webhook: {kubectl()} get crd {kind.plural}.{kind.group}"
+        f" -o jsonpath='{{.spec.conversion}}'"
     )
     return fail(area, describe_unlisted(kind, error), remedy)
 
@@ -313,9 +314,9 @@ async def _check_watcher(cluster: Cluster, namespace: str) -> list[Check]:
     named = await installation.read(cluster, namespace)
     remedy = "start `c5c3-orders watcher`; a watcher with C5C3_LEADER_ELECTION=false holds no Lease"
     if named is None:
-        remedy += f". If you have no external Temporal, start `{run_command()}`"
+        remedy += f". If you have no external Temporal, start `{cli()} run`"
     elif named.is_run:
-        remedy = f"start `{run_command()}` again, or check the logs of its pod"
+        remedy = f"start `{cli()} run` again, or check the logs of its pod"
     elif await needs_take_over(cluster, namespace, named):
         remedy = TAKE_OVER
     if not holder:
@@ -384,6 +385,6 @@ async def _check_policy(management: Cluster) -> Check:
     text = f"orders with the annotation {DELETION_PROTECTION} can be deleted, because {missing[0]} {NAME} is missing"
     remedy = (
         "if the chart installs your CRDs, upgrade it. Otherwise, run this in a checkout of c5c3-orders:"
-        " kubectl apply --server-side -f deploy/crds/deletion-protection-policy.yaml"
+        f" {kubectl()} apply --server-side -f deploy/crds/deletion-protection-policy.yaml"
     )
     return warn(AREA, text, remedy)

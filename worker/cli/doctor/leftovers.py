@@ -25,9 +25,10 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from worker.cli.cluster.clients import describe_error, is_forbidden
 from worker.cli.cluster.reads import in_batches, list_control_planes
-from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, ok, warn
+from worker.cli.doctor.check import Check, as_administrator, fail, ok, warn
 from worker.cli.explain.children import child_kinds_in
 from worker.cli.output.names import join_truncated, qualified_namespace
+from worker.cli.output.suggestions import cli
 
 AREA = "orders"
 _NAMED = 10
@@ -71,12 +72,12 @@ async def check_orphaned_children(
 ) -> list[Check]:
     """Reports each missing order that has left objects. What could not be checked is a warning."""
     searched = await search(clusters, registry, existing_orders)
-    checks = [warn(AREA, text, AS_ADMINISTRATOR) for text in searched.forbidden]
+    checks = [warn(AREA, text, as_administrator()) for text in searched.forbidden]
     forgeable = {check.text for check in searched.forgeable}
     checks += [
         warn(AREA, check.text, check.remedy) if check.text in forgeable else check for check in searched.findings
     ]
-    checks += [warn(AREA, text, "correct the cause, and run `c5c3-orders doctor` again") for text in searched.failed]
+    checks += [warn(AREA, text, f"correct the cause, and run `{cli()} doctor` again") for text in searched.failed]
     checks += [
         warn(AREA, f"the search for orphaned children is incomplete, because {describe_unlisted(kind, error)}")
         for kind, error in searched.unlisted.items()
@@ -302,7 +303,7 @@ def _report_orphans(order: OrderKind, children: Sequence[_LabelledObject], *, is
             'register the cluster again, or follow "Rename a cluster" or "Retire a cluster" in'
             " docs/how-to/target-clusters.md. If you have already renamed it, apply the order's manifest again there."
         )
-    revoke = f"c5c3-orders revoke {qualified_namespace(ref.namespace, ref.cluster)}"
+    revoke = f"{cli()} revoke {qualified_namespace(ref.namespace, ref.cluster)}"
     remedy += f" If the tenant has left, revoke all credentials of its namespace (no data is deleted): {revoke}"
     return fail(AREA, text, remedy)
 
@@ -315,7 +316,7 @@ def _report_earlier_namespace(children: Sequence[_LabelledObject]) -> Check:
         f" {join_truncated([_describe(child) for child in children], _NAMED)}. Its credentials may still work"
     )
     remedy = (
-        f"if the namespace belongs to the same team, run `c5c3-orders hand-over {tenant}`. Otherwise, run `c5c3-orders"
+        f"if the namespace belongs to the same team, run `{cli()} hand-over {tenant}`. Otherwise, run `{cli()}"
         f" revoke {tenant}`, and then the same with --undo. That also interrupts the namespace's current orders, and"
         " replaces their credentials"
     )

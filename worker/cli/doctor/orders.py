@@ -41,8 +41,8 @@ from worker.cli.cluster.rotations import describe_expiry, expiry_of_order, waits
 from worker.cli.doctor.check import Check, fail, ok, report_error, skip, warn
 from worker.cli.explain.children import child_kinds_in
 from worker.cli.explain.remedies import remedy
-from worker.cli.output.errors import runs_elsewhere
 from worker.cli.output.names import join_truncated, qualified_namespace
+from worker.cli.output.suggestions import cli, kubectl, with_cluster_options
 
 # -- waits -------------------------------------------------------------------------------------------------------------
 # Warns about orders that are frozen, paused or failing, or that wait for Keystone or for a requested rotation.
@@ -71,7 +71,7 @@ def check_waits(orders: Sequence[Order], registry: DeclaredKinds) -> list[Check]
         warnings.append(_warning(summary, frozen))
     if paused := [order.ref.workflow_id for order in served_orders if _has_own_pause(order)]:
         text = f"these orders are paused, so nothing is rotated or repaired: {join_truncated(paused)}"
-        warnings.append(warn(AREA, text, f"c5c3-orders unpause {paused[0]}"))
+        warnings.append(warn(AREA, text, f"{cli()} unpause {paused[0]}"))
     named = {order.ref for order in (*unanswered, *frozen)}
     if failing := [order for order in served_orders if order.ref not in named and _needs_platform_team(order)]:
         summary = "these orders are failing, or have been waiting for the platform team for over five minutes:"
@@ -81,7 +81,7 @@ def check_waits(orders: Sequence[Order], registry: DeclaredKinds) -> list[Check]
 
 def _warning(summary: str, orders: Sequence[Order], detail: str = "") -> Check:
     names = [order.ref.workflow_id for order in orders]
-    return warn(AREA, f"{summary} {join_truncated(names)}{detail}", f"c5c3-orders explain {names[0]}")
+    return warn(AREA, f"{summary} {join_truncated(names)}{detail}", f"{cli()} explain {names[0]}")
 
 
 def _has_own_pause(order: Order) -> bool:
@@ -149,7 +149,7 @@ def check_stuck_deletions(orders: Sequence[Order], seconds: float) -> list[Check
             # Only warn if the tenant blocks the deletion, by pausing the order or by keeping orders that refer to it.
             is_tenants = order.reason == PAUSED or any(reason.startswith(_BLOCKED) for reason in order.reasons)
             result = warn if is_tenants else fail
-            checks.append(result(AREA, text, f"c5c3-orders explain {order.kind} {order.place}"))
+            checks.append(result(AREA, text, f"{cli()} explain {order.kind} {order.place}"))
     return checks or [ok(AREA, f"no deletion has been pending for longer than {seconds:g} s")]
 
 
@@ -186,12 +186,13 @@ def force_deleted_orders(places: Places) -> list[Check]:
         if not all(order.deleting for order in orders):
             text += ". Some were never deleted, so their credentials are still valid"
         where = f" on cluster {cluster}" if cluster else ""
+        program = "kubectl" if cluster else kubectl()
         remedy = (
-            f"to finish deleting the namespace with all its orders, run{where}: kubectl create namespace {namespace} &&"
-            f' kubectl -n {namespace} annotate c5c3 --all --overwrite {RESYNC_REQUESTED}="$(date +%s)" &&'
-            f" kubectl delete namespace {namespace}"
+            f"to finish deleting the namespace with all its orders, run{where}: {program} create namespace {namespace}"
+            f' && {program} -n {namespace} annotate c5c3 --all --overwrite {RESYNC_REQUESTED}="$(date +%s)" &&'
+            f" {program} delete namespace {namespace}"
         )
-        checks.append(fail(AREA, text, runs_elsewhere(remedy) if cluster else remedy))
+        checks.append(fail(AREA, text, remedy))
     return checks
 
 
@@ -245,7 +246,7 @@ def _report_detached(order: Order, home: str) -> Check:
         f"{order.ref.workflow_id} has left child objects in namespace {home}, because its spec.controlPlaneRef names no"
         " ControlPlane there. Its credentials may still be valid"
     )
-    revoke = f"c5c3-orders revoke {qualified_namespace(order.namespace, order.cluster)}"
+    revoke = f"{cli()} revoke {qualified_namespace(order.namespace, order.cluster)}"
     remedy = f"restore the field or the ControlPlane. To revoke all credentials of the namespace instead: {revoke}"
     return fail(AREA, text, remedy)
 
@@ -316,7 +317,7 @@ def _expiry_warning(summary: str, expiries: Sequence[tuple[datetime, str]]) -> C
         f"delivered {summary}: {join_truncated([name for _, name in expiries])}. The first one"
         f" {describe_expiry(earliest)}"
     )
-    return warn(AREA, text, f"c5c3-orders explain {first}")
+    return warn(AREA, text, f"{cli()} explain {first}")
 
 
 async def _read_lockouts(management: Cluster) -> list[Lockout]:
@@ -366,12 +367,12 @@ async def check_lockouts(management: Cluster) -> list[Check]:
 
 def _check(lockout: Lockout, *, has_left: bool) -> Check:
     tenant = qualified_namespace(lockout.namespace, lockout.cluster)
-    command = f"c5c3-orders revoke {tenant}" + (" --undo" if lockout.undo else "")
+    command = f"{cli()} revoke {tenant}" + (" --undo" if lockout.undo else "")
     if lockout.covers_projects and not lockout.undo:
         command += " --disable-projects"
     subject = f"`{command}` was run {age(lockout.since)} ago for the ControlPlanes in {lockout.plane_namespace}"
     details = f"run the command again for details: {command}{lockout.plane_option}"
-    to_restore = f"to restore access: {lockout.undo_command}"
+    to_restore = f"to restore access: {with_cluster_options(lockout.undo_command)}"
     if lockout.order_ref:
         action = "restoration" if lockout.undo else "revocation"
         subject = f"the automatic {action} for {lockout.order_ref.workflow_id} began {age(lockout.requested)} ago"
@@ -406,7 +407,7 @@ def catalog_entries(orders: Sequence[Order], *, regions: bool) -> list[Check]:
     for order in orders:
         if order.kind == KEYSTONE_CATALOG_ENTRY.kind and order.ready and order.status.get("endpoints") and not regions:
             name = order.ref.workflow_id
-            remedy = f"if you have not done so yet, run the commands that `c5c3-orders explain {name}` shows"
+            remedy = f"if you have not done so yet, run the commands that `{cli()} explain {name}` shows"
             checks.append(warn(AREA, f"K-ORC cannot set a region on the endpoints of {name}", remedy))
     return checks
 

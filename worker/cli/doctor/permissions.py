@@ -17,7 +17,7 @@ from worker.cli.cluster.reads import in_batches
 from worker.cli.doctor import installation
 from worker.cli.doctor.check import Check, CheckState, fail, ok, skip, warn
 from worker.cli.doctor.installation import ACCOUNT
-from worker.cli.output.errors import runs_elsewhere
+from worker.cli.output.suggestions import kubectl
 
 # -- the operator ------------------------------------------------------------------------------------------------------
 # Checks each rule of deploy/rbac, the single list of the product's rights, against the API server.
@@ -234,7 +234,7 @@ async def check_permissions(
         if error.status != 403:
             raise
         ask = "run `c5c3-orders doctor` with permission to create subjectaccessreviews, or in a worker pod"
-        return [warn(area, f"you are not allowed to check the permissions of {subject_name}", runs_elsewhere(ask))]
+        return [warn(area, f"you are not allowed to check the permissions of {subject_name}", ask)]
     denied = [permission for permission, allowed in zip(permissions, answers, strict=True) if not allowed]
     if not denied:
         return [ok(area, f"{subject_name} has all {len(permissions)} permissions in {manifest}")]
@@ -358,7 +358,7 @@ def _check_role(role: Object) -> Check | None:
     objects = ", and ".join(restricted.objects for restricted in writable)
     risks = ". ".join(restricted.risk for restricted in writable)
     text = f"ClusterRole {name} lets anyone with the role {_LABELS[labels[0]]} write {objects}. {risks}"
-    command = f"kubectl label clusterrole {quote(name)} " + " ".join(f"{label}-" for label in labels)
+    command = f"{kubectl()} label clusterrole {quote(name)} " + " ".join(f"{label}-" for label in labels)
     advice = f'{_lasting_fix(rules, writable[0])}. See "Restrict access to other operators" in docs/security.md'
     return warn(AREA, text, f"{advice}. To take all permissions of this role from tenants now, run: {command}")
 

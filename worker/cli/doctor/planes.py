@@ -28,11 +28,12 @@ from worker.cli.cluster.orders import Order
 from worker.cli.cluster.reads import parse_control_planes
 from worker.cli.doctor import assignments as doctor_assignments
 from worker.cli.doctor import brokers, stores, systems
-from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, catch_check_errors, fail, ok, skip, warn
+from worker.cli.doctor.check import Check, as_administrator, catch_check_errors, fail, ok, skip, warn
 from worker.cli.doctor.stores import AREA, not_ready
 from worker.cli.keystone import ca_bundle, login, stored_credential
 from worker.cli.output.errors import CommandError
 from worker.cli.output.names import join_truncated, qualified_namespace
+from worker.cli.output.suggestions import cli, with_cluster_options
 from worker.runtime.installation import Installation
 
 # -- all ControlPlanes -------------------------------------------------------------------------------------------------
@@ -48,7 +49,7 @@ _LOGIN_SECONDS = 5
 async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
     listed = (await clusters.management.list(CONTROL_PLANE))["items"]
     if not listed:
-        remedy = "every order needs a ControlPlane. Generate one with `c5c3-orders plane init`"
+        remedy = f"every order needs a ControlPlane. Generate one with `{cli()} plane init`"
         return [warn(AREA, "there is no ControlPlane", remedy)]
     planes, invalid = parse_control_planes(listed)
     failures = [fail(AREA, plane.sentence, plane.remedy) for plane in invalid]
@@ -100,7 +101,7 @@ def _check_duplicate_assignments(plane: ControlPlane) -> list[Check]:
         f"{plane.key}: namespaceAssignments has several entries for {join_truncated(places, 20)}; only"
         f" the first applies"
     )
-    return [warn(AREA, text, f"keep only the first: c5c3-orders plane assign {plane.key} {shlex.join(places[:20])}")]
+    return [warn(AREA, text, f"keep only the first: {cli()} plane assign {plane.key} {shlex.join(places[:20])}")]
 
 
 async def _check_prefixes(clusters: Clusters, plane: ControlPlane) -> list[Check]:
@@ -134,7 +135,8 @@ async def _check_ca_bundle_sizes(clusters: Clusters, plane: ControlPlane) -> lis
             remedy = "keep only the certificates that the server's chain needs"
             # A ControlPlane with an external Keystone has no database, so the bundle must be Keystone's.
             if plane.external:
-                remedy += f", and run {gates.plane_update_command(plane.key, '--cacert FILE')}"
+                update = with_cluster_options(gates.plane_update_command(plane.key, "--cacert FILE"))
+                remedy += f", and run {update}"
             checks.append(fail(AREA, text, remedy))
     return checks
 
@@ -192,7 +194,7 @@ async def _check_admin_credential(clusters: Clusters, plane: ControlPlane) -> li
         ]
     if not plane.admin_credential_ready:
         text = f"{plane.key}: AdminCredentialReady is not True: {condition.message or condition.reason}"
-        return [*checks, fail(AREA, text, f"c5c3-orders explain ControlPlane {plane.key}")]
+        return [*checks, fail(AREA, text, f"{cli()} explain ControlPlane {plane.key}")]
     secrets = {plane.cred_ref["secretName"], plane.managed_cred_ref["secretName"]}
     for name in sorted(secrets):
         listed = await clusters.management.list(SECRET, plane.namespace, name=name, metadata_only=True)
@@ -237,7 +239,8 @@ async def _check_application_credential(clusters: Clusters, plane: ControlPlane)
         return [skip(AREA, text)]
     checks = []
     if login.is_restricted(token):
-        remedy = f"{login.UNRESTRICT}. Then run {gates.plane_update_command(plane.key, '--credential')}"
+        update = with_cluster_options(gates.plane_update_command(plane.key, "--credential"))
+        remedy = f"{login.UNRESTRICT}. Then run {update}"
         checks.append(warn(AREA, f"{plane.key}: {login.RESTRICTED}", remedy))
     if can_lapse:
         checks.append(warn(AREA, f"{plane.key}: {login.INACTIVITY}", login.inactivity_exemption_advice(cloud, user_id)))
@@ -266,7 +269,7 @@ async def _check_database(clusters: Clusters, plane: ControlPlane) -> list[Check
         where = f"Keystone's cluster {plane.keystone_cluster}" if plane.keystone_cluster else "the management cluster"
         text = f"{plane.key}: the shared MariaDB could not be read on {where}: {describe_error(error)}"
         remedy = "check that the cluster is registered and reachable, and has the MariaDB CRD"
-        checks.append(warn(AREA, text, AS_ADMINISTRATOR) if is_forbidden(error) else fail(AREA, text, remedy))
+        checks.append(warn(AREA, text, as_administrator()) if is_forbidden(error) else fail(AREA, text, remedy))
     certificate = None
     with suppress(NotServed):
         certificate = await clusters.management.get(CERTIFICATE, plane.namespace, CLIENT)
@@ -341,7 +344,7 @@ def _check_ready(plane: ControlPlane) -> list[Check]:
     if lacks_admin or lacks_database:
         # `planes` already reports these two conditions.
         return []
-    return [fail(AREA, f"{plane.key} is not Ready: {ready.message}", f"c5c3-orders explain ControlPlane {plane.key}")]
+    return [fail(AREA, f"{plane.key} is not Ready: {ready.message}", f"{cli()} explain ControlPlane {plane.key}")]
 
 
 async def _check_probes(management: Cluster, plane: ControlPlane, now: datetime) -> list[Check]:

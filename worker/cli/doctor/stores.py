@@ -22,7 +22,6 @@ from activities.clients.openbao.stores import openbao_address_or_default
 from worker.cli.cluster.orders import Order, conditions_of
 from worker.cli.doctor import systems, versions
 from worker.cli.doctor.check import Check, catch_check_errors, fail, ok, report_error, skip, warn
-from worker.cli.output.errors import runs_elsewhere
 from worker.cli.output.names import join_truncated
 
 AREA = "planes"
@@ -188,9 +187,7 @@ async def health(server: str) -> list[Check]:
             f"OpenBao at {where} is unreachable from here ({type(error).__name__}); the secret store's status"
             " shows whether the cluster can reach it"
         )
-        return [
-            warn(AREA, text, runs_elsewhere("run `c5c3-orders doctor` in a worker pod, where that hostname resolves"))
-        ]
+        return [warn(AREA, text, "run `c5c3-orders doctor` in a worker pod, where that hostname resolves")]
     except (aiohttp.ClientError, OSError) as error:
         return [_report_closed_connection(server, error)]
     if status == 503 and '"sealed"' not in body:

@@ -25,6 +25,7 @@ from worker.cli.cluster.orders import TARGETS, Order, OrderList, age, missed_tur
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.explain import runs
+from worker.cli.output.suggestions import cli, kubectl
 from worker.runtime import failing_runs, temporal
 from worker.runtime.temporal import TemporalUnusable
 
@@ -62,7 +63,7 @@ async def checks(client: Client, settings: CommandLineSettings) -> list[Check]:
 
 def report_not_configured(namespace: str) -> Check:
     """Returns the result "skipped" for an external Temporal whose address the user has not given."""
-    command = f"kubectl -n {namespace} exec deployment/c5c3-orders-worker -- c5c3-orders doctor"
+    command = f"{kubectl()} -n {namespace} exec deployment/c5c3-orders-worker -- c5c3-orders doctor"
     return skip(AREA, f"Temporal is not checked without --temporal-address. To check it from a worker pod: {command}")
 
 
@@ -200,7 +201,7 @@ async def check_order_workflows(
     checks = await _orders_without_run(client, served_orders, running_ids | backlog)
     if backlog:
         text = f"the watcher has just started, and {len(backlog)} of {len(served_orders)} orders have no workflow yet"
-        checks.append(warn(AREA, text, "run `c5c3-orders doctor` again in a few minutes"))
+        checks.append(warn(AREA, text, f"run `{cli()} doctor` again in a few minutes"))
     # Do not report recently started workflows as orphaned, because their orders may be newer than the order list.
     later = {run for run, start in started.items() if listed_at and start > listed_at - _CLOCK_SKEW}
     checks += await _runs_without_order(client, order_list, running_ids - later)
@@ -222,7 +223,7 @@ async def _startup_backlog(
 async def _orders_without_run(client: Client, served_orders: Sequence[Order], running_ids: set[str]) -> list[Check]:
     remedy = (
         "the watcher restarts a canceled or terminated workflow within seconds. If it does not, check its /readyz"
-        " endpoint and its logs. To stop an order, use `c5c3-orders pause`"
+        f" endpoint and its logs. To stop an order, use `{cli()} pause`"
     )
     young_since = datetime.now(UTC) - _YOUNG
     checks = []

@@ -14,6 +14,7 @@ from worker.cli.cluster.orders import Order
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.doctor.orders import check_restarts
 from worker.cli.output.names import join_truncated
+from worker.cli.output.suggestions import kubectl
 
 AREA = "orders"
 _PATIENCE = timedelta(minutes=2)
@@ -63,7 +64,7 @@ async def _check_orders(clusters: Clusters, clients: CliClients, namespace: str)
         results.append(fail(AREA, text, "contact your platform team"))
     if waiting := [order for order in order_list.orders if order.reasons and not order.ready]:
         results.append(
-            warn(AREA, f"not Ready: {_join_order_names(waiting)}", f"kubectl get c5c3 -n {namespace} -o wide")
+            warn(AREA, f"not Ready: {_join_order_names(waiting)}", f"{kubectl()} get c5c3 -n {namespace} -o wide")
         )
     results += await check_restarts(clients, order_list.orders)
     ready = sum(order.ready for order in order_list.orders)

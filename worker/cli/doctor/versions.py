@@ -17,6 +17,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from worker.cli.cluster import reads
 from worker.cli.doctor.check import Check, ok, skip, warn
+from worker.cli.output.suggestions import with_cluster_options
 
 AREA = "versions"
 
@@ -56,7 +57,7 @@ class SupportedSystem:
         if numbers[:2] > _parse_version(self.newest):
             # A downgrade is never advised, because some projects maintain only their latest release.
             text = f"{subject} is untested, because it is newer than the supported versions ({self.supported})"
-            return [warn(AREA, text, _RUN_SELFTEST)]
+            return [warn(AREA, text, with_cluster_options(_RUN_SELFTEST))]
         return [ok(AREA, f"{subject} is supported")]
 
 

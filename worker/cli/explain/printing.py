@@ -1,5 +1,6 @@
 """Prints the report of `explain`, one section after the other."""
 
+import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
@@ -23,6 +24,7 @@ from worker.cli.explain.runs import ExplainedRun, ExplainedStep
 from worker.cli.output import show
 from worker.cli.output.errors import print_stderr
 from worker.cli.output.show import Row, styled
+from worker.cli.output.suggestions import cli, cluster_options, with_cluster_options
 
 _WIDE = 120
 """From this width on, a child's message stands on the line of its name."""
@@ -47,6 +49,7 @@ def print_report(console: Console, report: ExplainReport) -> None:
     if report.conditions:
         _print_title(console, "Conditions")
         show.table(console, [_condition_row(condition, report.conditions) for condition in report.conditions])
+        _print_missing_options(console, report.conditions)
     _print_remedy(console, report)
     if report.children:
         _print_title(console, "Children (only those you have permission to read)" if report.partial else "Children")
@@ -88,10 +91,14 @@ def _print_head(console: Console, report: ExplainReport, order: Order) -> None:
         show.paragraph(console, f"skipped: {check}", "dim")
     if report.run and report.run.stuck:
         stuck = "The order's workflow is stuck, so its status may be stale, and updates and deletion are blocked."
-        show.paragraph(console, f"{stuck} {runs.UNSTICK}", "yellow")
+        show.paragraph(console, f"{stuck} {with_cluster_options(runs.UNSTICK)}", "yellow")
     if report.unserved:
         show.paragraph(
-            console, f"The order has no running workflow, so its status may be stale. {runs.RESTART}", "yellow"
+            console,
+            "The order has no running workflow, so its status may be stale. The watcher starts a new workflow within"
+            f" seconds, even after a cancellation or termination. If it does not, run `{cli()} doctor`. To suspend"
+            f" reconciliation, use `{cli()} pause`.",
+            "yellow",
         )
         show.paragraph(
             console,
@@ -123,7 +130,7 @@ def _describe_credential(credential: CredentialDates) -> str:
 def _expiry_warning(at: datetime, order: Order) -> str:
     text = f"The delivered credential {describe_expiry(at)} and has not been replaced."
     if order.ready:
-        return f"{text} To replace it, run `c5c3-orders rotate {order.ref.workflow_id}`."
+        return f"{text} To replace it, run `{cli()} rotate {order.ref.workflow_id}`."
     return f"{text} Fix the cause below, so that the operator can rotate it."
 
 
@@ -134,6 +141,14 @@ def _condition_row(condition: ExplainedCondition, conditions: Sequence[Explained
     if condition.stale:
         text += " (reported before the order's latest change)"
     return Row([styled(condition.type), styled(condition.status), styled(age(condition.since))], [styled(text)])
+
+
+def _print_missing_options(console: Console, conditions: Sequence[ExplainedCondition]) -> None:
+    """Warns that the operator's commands lack the user's --kubeconfig and --context, which are never added to them."""
+    has_command = any(re.search(r"[`:(] ?(kubectl|c5c3-orders) ", condition.message) for condition in conditions)
+    if has_command and cluster_options():
+        text = "Commands in these messages use your default context. Check that it is the right cluster."
+        show.paragraph(console, text, "yellow")
 
 
 def _quotes_another_condition(condition: ExplainedCondition, conditions: Sequence[ExplainedCondition]) -> bool:
@@ -177,9 +192,7 @@ def _print_run(console: Console, run: ExplainedRun) -> None:
     for step in run.pending:
         show.paragraph(console, _describe_pending_step(step))
     if run.untaken is not None:
-        show.paragraph(
-            console, f"no worker has picked up the next task for {age(run.untaken)}: run `c5c3-orders doctor`"
-        )
+        show.paragraph(console, f"no worker has picked up the next task for {age(run.untaken)}: run `{cli()} doctor`")
     elif run.stuck:
         show.paragraph(console, "stuck because its workflow task is failing")
     elif not run.pending and run.status == "Running":

@@ -14,6 +14,7 @@ from activities.api.origin import EARLIER_NAMESPACE
 from activities.delivery.secret import POLICY_ADVICE
 from worker.cli import FILES
 from worker.cli.output.names import qualified_namespace
+from worker.cli.output.suggestions import cli, kubectl
 
 PLACEHOLDERS = {
     "order": "ORDER",
@@ -24,6 +25,9 @@ PLACEHOLDERS = {
     "plane_namespace": "PLANE_NAMESPACE",
 }
 """The names that a remedy may have in braces, and what stands for each while its value is unknown."""
+# The remedies use `run` only as a name, and give `openbao` its own --kubeconfig.
+_COMMAND = re.compile(r"(?<=`)(c5c3-orders|kubectl)(?= (?!run|openbao))")
+_TENANTS_COMMAND = re.compile(r"(?<=`)(c5c3-orders|kubectl)(?= (explain|list|resync|rotate|unpause)\b)")
 
 
 @dataclass(frozen=True)
@@ -44,11 +48,12 @@ class Remedy:
     in_message: bool = False
     frozen: bool = False
 
-    def for_order(self, ref: OrderRef, plane: str, message: str) -> str:
+    def for_order(self, ref: OrderRef, plane: str, message: str, *, is_tenant: bool = False) -> str:
         """Returns `help` with this order's names.
 
-        plane    NAMESPACE/NAME, or empty if it is unknown
-        message  the message of the condition
+        plane      NAMESPACE/NAME, or empty if it is unknown
+        message    the message of the condition
+        is_tenant  the user's kubeconfig may select a target cluster, so the platform team's commands do not get it
         """
         place = qualified_namespace(ref.namespace, _registered_cluster(ref, message))
         values = {"order": ref.workflow_id, "namespace": ref.namespace, "place": place}
@@ -58,7 +63,8 @@ class Remedy:
         quoted = {name: shlex.quote(value) for name, value in values.items()}
         # Include --cluster, or the suggested command would act on the same namespace name on the management cluster.
         quoted["scope"] = shlex.join(["-n", ref.namespace, *(["--cluster", ref.cluster] if ref.cluster else [])])
-        text = self.help.format_map(PLACEHOLDERS | quoted)
+        template = (_TENANTS_COMMAND if is_tenant else _COMMAND).sub(r"{\1}", self.help)
+        text = template.format_map(PLACEHOLDERS | quoted | {"c5c3-orders": cli(), "kubectl": kubectl()})
         if self.see:
             text += f" See {FILES / 'docs' / self.see.partition('#')[0]}"
         return text

@@ -39,8 +39,6 @@ from worker.cli.explain.children import (
 )
 from worker.cli.explain.remedies import remedy
 from worker.cli.explain.runs import ExplainedRun
-from worker.cli.output import errors
-from worker.cli.output.show import Advice
 
 
 class ExplainedCondition(Model):
@@ -53,7 +51,7 @@ class ExplainedCondition(Model):
     since: datetime | None = None
     stale: bool = False
     meaning: str = ""
-    help: Advice = ""
+    help: str = ""
     who: str = Field("", exclude=True)
     message_has_remedy: bool = Field(False, exclude=True)
 
@@ -105,9 +103,8 @@ async def build_report(clients: CliClients, ref: OrderRef) -> ExplainReport:
         _find_latest_run(clients, ref, order, missing_sections),
         _find_stale_workloads(clients, order),
     )
-    if _PLANE_PART in missing_sections.hidden:
-        errors.limit_to_tenant_commands(ref.namespace)
-    if run is None and _PLANE_PART in missing_sections.hidden:
+    is_tenant = _PLANE_PART in missing_sections.hidden
+    if run is None and is_tenant:
         # Do not claim that the workflow is missing. The kubeconfig may point to a target cluster, whose orders have
         # different workflow IDs.
         has_no_open_run = False
@@ -115,7 +112,7 @@ async def build_report(clients: CliClients, ref: OrderRef) -> ExplainReport:
     return ExplainReport(
         workflow_id=ref.workflow_id,
         order=order,
-        conditions=_conditions(ref, raw) if raw else (),
+        conditions=_conditions(ref, raw, is_tenant=is_tenant) if raw else (),
         credential=delivered_credential(order, kind) if order else None,
         stale_workloads=tuple(workloads),
         skipped=skipped,
@@ -176,11 +173,11 @@ async def _find_stale_workloads(
         return [], (consumers.skipped_namespaces_message([order.namespace], error),)
 
 
-def _conditions(ref: OrderRef, raw: Object) -> tuple[ExplainedCondition, ...]:
-    return tuple(_explained_condition(condition, ref, raw) for condition in orders.conditions_of(raw))
+def _conditions(ref: OrderRef, raw: Object, *, is_tenant: bool) -> tuple[ExplainedCondition, ...]:
+    return tuple(_explained_condition(each, ref, raw, is_tenant=is_tenant) for each in orders.conditions_of(raw))
 
 
-def _explained_condition(condition: Condition, ref: OrderRef, raw: Object) -> ExplainedCondition:
+def _explained_condition(condition: Condition, ref: OrderRef, raw: Object, *, is_tenant: bool) -> ExplainedCondition:
     generation = raw["metadata"].get("generation") or 0
     without_remedy = ExplainedCondition(
         type=condition.type,
@@ -196,7 +193,7 @@ def _explained_condition(condition: Condition, ref: OrderRef, raw: Object) -> Ex
     return without_remedy.model_copy(
         update={
             "meaning": row.meaning,
-            "help": row.for_order(ref, orders.plane_key(raw), condition.message),
+            "help": row.for_order(ref, orders.plane_key(raw), condition.message, is_tenant=is_tenant),
             "who": row.who,
             "message_has_remedy": row.in_message,
         }

@@ -31,11 +31,6 @@ _STATES = {
     "deleting": "the order is being deleted",
     "gone": "the order no longer exists",
 }
-RESTART = (
-    "The watcher starts a new workflow within seconds, even after a cancellation or termination. If it does not, run"
-    " `c5c3-orders doctor`. To suspend reconciliation, use `c5c3-orders pause`."
-)
-"""The remedy for an order without an open run."""
 UNSTICK = (
     "The watcher restarts a stuck workflow within five minutes. If it does not, `c5c3-orders doctor` prints a command"
     " to terminate the workflow."

@@ -9,6 +9,7 @@ from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, CommandLineSettings
 from worker.cli.cluster.orders import TARGETS, FailedList, Order, OrderList, OrderSource
 from worker.cli.output.errors import print_stderr
+from worker.cli.output.suggestions import cli, cluster_options
 
 
 @dataclass(frozen=True)
@@ -65,12 +66,10 @@ def report_unread(order_list: OrderList, selection: Selection, cli_settings: Com
     if undefined and order_list.answered:
         # Some CRDs exist, so the operator is installed. Do not suggest `install`, which would replace its role bindings
         # if it runs in another namespace.
-        print_stderr(
-            f"error: the CRDs for {', '.join(undefined)} are not installed. `c5c3-orders doctor` shows the fix"
-        )
+        print_stderr(f"error: the CRDs for {', '.join(undefined)} are not installed. `{cli()} doctor` shows the fix")
     elif undefined:
         serve = cli_settings.serve_planes or "NAMESPACE"
-        command = gates.install_command(serve, cli_settings.operator_namespace)
+        command = gates.install_command(serve, cli_settings.operator_namespace, cluster_options())
         print_stderr(f"error: the order CRDs are not installed. Install the Helm chart, or run: {command}")
     if not hidden:
         return

@@ -10,17 +10,16 @@ import os
 import re
 import sys
 from collections.abc import Sequence
-from typing import Annotated, NamedTuple
+from typing import NamedTuple
 
-from pydantic import BaseModel, PlainSerializer
+from pydantic import BaseModel
 from rich.console import Console
 from rich.text import Text
 
+from activities.api.commands import CONTROL_CHARACTERS, command_spans, on_one_line
 from worker.cli.output import yaml_text
-from worker.cli.output.errors import CONTROL_CHARACTERS, error_fields, sanitize_line, with_cluster_options
+from worker.cli.output.errors import error_fields
 
-Advice = Annotated[str, PlainSerializer(with_cluster_options)]
-"""A field that may suggest a command, which needs --kubeconfig and --context in JSON and YAML output too."""
 DATA = ("json", "yaml")
 """The output formats that `print_data` prints."""
 GAP = 2
@@ -29,14 +28,7 @@ _UNLIMITED = 100_000
 _INDENT = 4
 _NARROWEST_TEXT = 30
 _COLOURS = {"ok": "green", "warn": "yellow", "fail": "red", "skip": "dim", "True": "green", "False": "yellow"}
-
-_QUOTED_COMMAND = r"`[^`]*`"
-# Matches an unquoted command up to the end of its clause, as in "To have it replaced: kubectl label secret x a=b".
-_BARE_COMMAND = (
-    r"(?:^|(?<=[:;>] )|(?<=\()|(?<=run )|(?<=then )|(?<=with ))"
-    r"(?:kubectl|c5c3-orders|openstack|bao|rabbitmqctl|temporal|ALTER) .*?(?=[.,;] | \(|\)(?:[.,; ]|$)|$)"
-)
-_UNBREAKABLE = re.compile(rf"(?:-> )?(?:{_QUOTED_COMMAND}|{_BARE_COMMAND}|\S)+")
+_WORD = re.compile(r"(?:-> )?\S+")
 
 
 class Row(NamedTuple):
@@ -83,7 +75,7 @@ def printable_json(document: str) -> str:
 
 def styled(text: str, style: str = "") -> Text:
     """Returns the text without control characters. A state such as `True` or `fail` gets its colour by default."""
-    return Text(sanitize_line(text), style=style or _COLOURS.get(text, ""))
+    return Text(on_one_line(text), style=style or _COLOURS.get(text, ""))
 
 
 def paragraph(console: Console, text: str, style: str = "") -> None:
@@ -126,9 +118,12 @@ def wrap_lines(text: Text, width: int) -> list[Text]:
     """Splits the text into lines. A line is longer than `width` only if it is one name or one command."""
     if len(text) <= width:
         return [text]
+    masked = list(text.plain)
+    for start, end in command_spans(text.plain):
+        masked[start:end] = "x" * (end - start)
     lines = []
     start = end = 0
-    for word in _UNBREAKABLE.finditer(text.plain):
+    for word in _WORD.finditer("".join(masked)):
         if word.end() - start > width and end > start:
             lines.append(Text(text.plain[start:end], style=text.style))
             start = word.start()

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 from pydantic import Field
 
 from activities.api import lockout as lockouts
+from activities.api.commands import on_one_line
 from activities.api.controlplane import MOST_NAMESPACES, ControlPlane, parse_plane
 from activities.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE
 from activities.api.meta import Model
@@ -31,8 +32,9 @@ from worker.cli.commands import checked_settings, run_connected
 from worker.cli.keystone import stored_credential
 from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError, Row
 from worker.cli.output import show
-from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
+from worker.cli.output.errors import CommandError, print_stderr
 from worker.cli.output.names import join_truncated, qualified_namespace
+from worker.cli.output.suggestions import cli, kubectl, with_cluster_options
 from worker.cli.plane import live, quota_endpoints, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, Change, EditEffect
 
@@ -167,7 +169,7 @@ def run(
         for service, url in edit_result.quota_endpoints.items():
             lines.append(f"ControlPlane {edit_result.plane}: set quotaEndpoints.{service} to {url}, from the catalog")
         for line in lines:
-            print(sanitize_line(line) + (" (dry run)" if dry_run else ""), flush=True)
+            print(on_one_line(line) + (" (dry run)" if dry_run else ""), flush=True)
     for note in notes:
         print_stderr(note)
 
@@ -236,7 +238,7 @@ async def unassign(
         if not fall_back_to_prefix and (still_allowed := editor.left_under_prefix(entries)):
             has_edits = any(change.effect is not EditEffect.NONE for change in editor.changes)
             option = ". To let the prefix apply, add --fall-back-to-prefix" if has_edits else ""
-            advice = "To cut off a namespace, use `c5c3-orders revoke`. To restrict it, assign it with fewer roles"
+            advice = f"To cut off a namespace, use `{cli()} revoke`. To restrict it, assign it with fewer roles"
             if with_quotas:
                 advice = "Remove the quota from the prefix, or assign the namespace with its own roles and quotas"
             raise CommandError(f"nothing was changed, because {'; '.join(still_allowed)}. {advice}{option}")
@@ -358,7 +360,8 @@ async def _revoked_places(target: _EditTarget, assignments: Sequence[Assignment]
         leases = (await target.management.list(LEASE, target.namespace, labels=lockouts.LABELS))["items"]
         return [
             f"warning: the access of {qualified_namespace(each.namespace, each.cluster)} is still revoked, so its"
-            f" orders get nothing. `{each.of_plane(target.name).undo_command}` restores it, also for earlier orders"
+            f" orders get nothing. `{with_cluster_options(each.of_plane(target.name).undo_command)}`"
+            " restores it, also for earlier orders"
             for each in map(lockouts.Lockout.parse, leases)
             if each and not (each.undo or each.order) and (each.namespace, each.cluster) in places
         ]
@@ -370,7 +373,7 @@ def _mistake_warnings(plane: ControlPlane, entries: Sequence[Assignment]) -> lis
     names = {entry.namespace for entry in entries}
     return [
         f"warning: the entry for {qualified_namespace(*entry.place)} has {entry.mistake}, so it allows no new order."
-        f" Correct it with `kubectl -n {plane.namespace} edit controlplane {plane.metadata.name}`"
+        f" Correct it with `{kubectl()} -n {plane.namespace} edit controlplane {plane.metadata.name}`"
         for entry in plane.spec.namespace_assignments
         if entry.namespace in names and entry.mistake
     ]

@@ -30,6 +30,7 @@ from worker.cli.keystone.login import RESTRICTED, UNRESTRICT, AdminIdentity
 from worker.cli.manifests import printing
 from worker.cli.output.errors import CommandError, print_stderr
 from worker.cli.output.names import join_truncated, qualified_namespace
+from worker.cli.output.suggestions import cli
 from worker.cli.plane import credential, entry_quotas, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, EditEffect
 
@@ -178,7 +179,7 @@ def _build_assignments(
             " ControlPlane allows. Add --keep-assigned to keep these assignments"
         )
     elif not (editor.entries or editor.services):
-        print_stderr("warning: no namespace is assigned yet. Add --assign, or run `c5c3-orders plane assign` later")
+        print_stderr(f"warning: no namespace is assigned yet. Add --assign, or run `{cli()} plane assign` later")
     if not keep:
         _warn_about_project_settings(before)
     return editor

@@ -10,6 +10,7 @@ from contextlib import closing
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from activities.api.commands import on_one_line
 from activities.api.controlplane import ControlPlane, parse_plane_without_entries
 from activities.api.kinds import CONTROL_PLANE, SECRET
 from activities.api.naming import keystone_name_key
@@ -21,7 +22,8 @@ from activities.kinds.controlplane.logins import password_ref, uses_clouds_yaml
 from worker.cli.cluster.clients import CliClients
 from worker.cli.commands import checked_settings, run_connected
 from worker.cli.keystone import ca_bundle, config, login, stored_credential
-from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
+from worker.cli.output.errors import CommandError, print_stderr
+from worker.cli.output.suggestions import cli
 from worker.cli.plane import credential, live
 
 
@@ -81,11 +83,11 @@ def run(
 
     changes = run_connected(clients, work)
     for change in changes:
-        print(sanitize_line(change) + (" (dry run)" if dry_run else ""), flush=True)
+        print(on_one_line(change) + (" (dry run)" if dry_run else ""), flush=True)
     if not changes:
         print(f"ControlPlane {namespace}/{name} already has these values", flush=True)
     if not dry_run:
-        print_stderr(f"To test the ControlPlane's settings now: c5c3-orders resync ControlPlane:{namespace}/{name}")
+        print_stderr(f"To test the ControlPlane's settings now: {cli()} resync ControlPlane:{namespace}/{name}")
 
 
 async def _check_updatable(management: Cluster, plane: ControlPlane) -> None:

@@ -17,7 +17,7 @@ from activities.api.meta import Model
 from activities.keystone import adoption, ids, korc
 from worker.cli.output import show
 from worker.cli.output.errors import print_stderr
-from worker.cli.output.show import Advice
+from worker.cli.output.suggestions import cli, with_cluster_options
 from worker.cli.restore.inventory import order_of
 
 _OBJECTS_PER_LINE = 500
@@ -41,7 +41,7 @@ class ReportEntry(Model):
     order: str
     child: str
     message: str = ""
-    command: Advice = ""
+    command: str = ""
 
 
 class RestoreReport(Model):
@@ -83,7 +83,7 @@ def without_id(child: Child) -> ReportEntry:
     resource = f"the {child.kind.kind.lower()} that was named {adoption.name_of(child)!r}"
     if child.kind == KORC_ENDPOINT:
         resource = f"the {declared['interface']} endpoint that had the URL {declared['url']!r}"
-    return entry(child, resource, ids.command_to_record(child, "<ID>"))
+    return entry(child, resource, with_cluster_options(ids.command_to_record(child, "<ID>")))
 
 
 @contextmanager
@@ -169,5 +169,5 @@ def _next_step(report: RestoreReport) -> str:
         return "This was a dry run, so nothing was written."
     return (
         "Next: repeat each `revoke` that you ran after the backup, and start K-ORC and c5c3-orders."
-        " Once the orders have settled, repeat each `rotate --now` too, and run `c5c3-orders audit --resync`."
+        f" Once the orders have settled, repeat each `rotate --now` too, and run `{cli()} audit --resync`."
     )

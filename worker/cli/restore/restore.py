@@ -23,6 +23,7 @@ from worker.cli.cluster.reads import Record, in_batches, plane_namespaces, read_
 from worker.cli.keystone import config
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
+from worker.cli.output.suggestions import with_cluster_options
 from worker.cli.restore import credentials, report
 from worker.cli.restore.inventory import (
     RestoredObjects,
@@ -171,7 +172,7 @@ async def run(clients: CliClients, *, dry_run: bool, keep_passwords: bool, os_cl
             "this cluster has no ControlPlane, and no children of orders. Restore the ControlPlane namespaces first"
         )
     if keep_passwords:
-        print_stderr(_KEPT_PASSWORDS)
+        print_stderr(with_cluster_options(_KEPT_PASSWORDS))
 
     list_credentials = credentials.from_keystone(cluster, cloud)
     result = await prepare(cluster, inventory, list_credentials, dry_run=dry_run, keep_passwords=keep_passwords)

@@ -27,6 +27,7 @@ from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster.clients import describe_error
 from worker.cli.output.errors import CommandError, print_stderr
 from worker.cli.output.names import join_truncated, qualified_namespace
+from worker.cli.output.suggestions import cli, with_cluster_options
 
 # -- projects ----------------------------------------------------------------------------------------------------------
 # Finds the projects that `revoke --disable-projects` disables or leaves enabled, and the other tenants that use them.
@@ -259,7 +260,7 @@ def _reject_undo_under_other_name(request: Lockout, lockouts: Sequence[Lockout])
         if is_beside and lockout.is_closed and lockout.cluster in request.other_names:
             raise CommandError(
                 f"nothing was changed: the namespace was revoked under the cluster name {lockout.cluster}. To restore"
-                f" its access, run `{lockout.undo_command}`."
+                f" its access, run `{with_cluster_options(lockout.undo_command)}`."
             )
 
 
@@ -285,7 +286,7 @@ async def _require_namespace(clusters: Clusters, namespace: str, cluster: str) -
         raise CommandError(
             f"{problem}, and the namespace cannot be read: {describe_error(error)}. If the name is correct,"
             " give it its own entry with"
-            " `c5c3-orders plane assign`, and then revoke it."
+            f" `{cli()} plane assign`, and then revoke it."
         ) from None
     if live is None:
         raise CommandError(f"{problem}, and the namespace does not exist. Check its name and cluster.")

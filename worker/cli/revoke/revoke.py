@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 
 from rich.text import Text
 
+from activities.api.commands import on_one_line
 from activities.api.declaration import DeclaredKinds, cutoffs_for
 from activities.api.kinds import KORC_PROJECT, LEASE, MARIADB_DATABASE
 from activities.api.lockout import WHOLE_ORDER, AccessEntry, Lockout, LockoutPhase
@@ -22,8 +23,9 @@ from activities.clients.kube.cluster import Cluster
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.output import show
-from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
+from worker.cli.output.errors import CommandError, print_stderr
 from worker.cli.output.names import qualified_namespace
+from worker.cli.output.suggestions import cli, with_cluster_options
 from worker.cli.revoke.plan import Project, RevokePlan, plan_revocation, same_name_on_other_clusters
 
 _POLL_SECONDS = 0.5
@@ -221,7 +223,7 @@ async def _wait_for_lockouts(
         requests = [await _reread(management, request) if request.is_open else request for request in requests]
         is_unanswered = any(request.is_open and request.lockout.report is None for request in requests)
         if is_unanswered and not warned and time.monotonic() - started_at > _UNANSWERED_SECONDS:
-            print_stderr(f"still waiting: {_NO_WORKER}")
+            print_stderr(f"still waiting: {with_cluster_options(_NO_WORKER)}")
             warned = True
     return requests
 
@@ -238,7 +240,7 @@ async def _reread(management: Cluster, request: _LockoutRequest) -> _LockoutRequ
             request, failure=f"Lease {lockout.name}, which recorded the request, was deleted. Run the command again"
         )
     if current.undo != lockout.undo:
-        other = "c5c3-orders revoke --undo" if current.undo else "c5c3-orders revoke"
+        other = f"{cli()} revoke --undo" if current.undo else f"{cli()} revoke"
         return replace(request, failure=f"another `{other}` has replaced this request")
     return replace(request, lockout=current)
 
@@ -294,7 +296,7 @@ def _describe_remaining_access(plans: Sequence[RevokePlan]) -> tuple[str, ...]:
     # another.
     disabled = {project.id for project in projects if project.made}
     enabled = [project.exemption for project in projects if project.id not in disabled]
-    other_roles = _OTHER_ROLES_ELSEWHERE if disables_projects else _OTHER_ROLES
+    other_roles = _OTHER_ROLES_ELSEWHERE if disables_projects else with_cluster_options(_OTHER_ROLES)
     has_database = any(order.kind == MARIADB_DATABASE.kind for plan in plans for order in plan.orders)
     events = [_EVENTS] if has_database else []
     other_namespaces = [
@@ -318,14 +320,15 @@ def _show(result: RevokeResult, requests: Sequence[_LockoutRequest], tenant: str
         print(f"and {omitted} more")
     for outcome in result.lockouts:
         if outcome.trouble or not outcome.answered:
-            print_stderr(f"error: {outcome.plane_namespace}: {outcome.trouble or _NO_WORKER}")
-    print(sanitize_line(_conclusion(result, requests, tenant)))
+            print_stderr(f"error: {outcome.plane_namespace}: {outcome.trouble or with_cluster_options(_NO_WORKER)}")
+    print(on_one_line(_conclusion(result, requests, tenant)))
     if result.undo or all(request.failure for request in requests):
         return
     print("What remains:")
     for sentence in result.stays:
-        print(sanitize_line(f"- {sentence}"))
-    print(sanitize_line(f"To restore access: {requests[0].lockout.undo_command} {shlex.join(undo_options)}"))
+        print(on_one_line(f"- {sentence}"))
+    undo = with_cluster_options(requests[0].lockout.undo_command)
+    print(on_one_line(f"To restore access: {undo} {shlex.join(undo_options)}"))
 
 
 def _show_access(access: AccessEntry, *, undo: bool) -> None:

@@ -8,14 +8,15 @@ import signal
 import time
 from collections.abc import Awaitable, Callable, Sequence
 
+from activities.api.commands import on_one_line
 from activities.api.meta import Model
 from worker.cli import credentials
 from worker.cli.act import rotate
 from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.keystone import config
 from worker.cli.output import show
-from worker.cli.output.errors import CommandError, print_stderr, sanitize_line
-from worker.cli.output.show import Advice
+from worker.cli.output.errors import CommandError, print_stderr
+from worker.cli.output.suggestions import kubectl
 from worker.cli.selftest.team import LABEL, Team, TeamLogin
 
 _INTERRUPTED = 130
@@ -28,7 +29,7 @@ class StepResult(Model):
     passed: bool
     seconds: float
     message: str
-    remedy: Advice = ""
+    remedy: str = ""
 
 
 class SelfTestReport(Model):
@@ -131,9 +132,9 @@ class _StepRunner:
 
 def _print(step: StepResult) -> None:
     columns = f"{'ok' if step.passed else 'fail':<6}{step.name:<8}{step.seconds:>5.1f} s  "
-    print(columns + sanitize_line(step.message), flush=True)
+    print(columns + on_one_line(step.message), flush=True)
     if step.remedy:
-        print(f"{' ' * len(columns)}-> {sanitize_line(step.remedy)}", flush=True)
+        print(f"{' ' * len(columns)}-> {on_one_line(step.remedy)}", flush=True)
 
 
 async def run(
@@ -179,5 +180,5 @@ async def run(
     if left:
         kinds = ",".join(dict.fromkeys(clients.kinds[ref.kind].plural for ref in team.uids))
         print_stderr(f"these orders may still exist: {', '.join(left)}")
-        print_stderr(f"to finish deleting them: kubectl -n {namespace} delete {kinds} -l {LABEL}={team.name}")
+        print_stderr(f"to finish deleting them: {kubectl()} -n {namespace} delete {kinds} -l {LABEL}={team.name}")
     return exit_code

@@ -23,6 +23,7 @@ from worker.cli.explain.remedies import Remedy, remedy
 from worker.cli.keystone import login, stored_credential
 from worker.cli.manifests.team import orders_of
 from worker.cli.output.errors import CommandError, print_stderr
+from worker.cli.output.suggestions import with_cluster_options
 
 # -- orders ------------------------------------------------------------------------------------------------------------
 # The orders of one self-test. Each is known by its uid, so that no other order of the same name is deleted.
@@ -198,11 +199,11 @@ def _remedy(order: Order) -> Remedy | None:
 
 def _advice(order: Order) -> list[str]:
     if order.reason in _OPTIONS:
-        return [_OPTIONS[order.reason]]
+        return [with_cluster_options(_OPTIONS[order.reason])]
     entry = _remedy(order)
     # There is no entry if no worker has written a status for the order or for its deletion.
     if entry is None:
-        return [_NO_WORKER]
+        return [with_cluster_options(_NO_WORKER)]
     if entry.in_message or not entry.help:
         return []
     return [entry.for_order(order.ref, order.control_plane, order.message)]

@@ -18,6 +18,7 @@ from worker.cli.cluster.orders import validated_body
 from worker.cli.listing import selecting
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
+from worker.cli.output.suggestions import cli
 
 _POLL_SECONDS = 0.5
 _POLLED = 10
@@ -203,9 +204,7 @@ def _warn_of_rotation(clients: CliClients, ref: OrderRef, order: orders.Order) -
         in_grace = kind.credential is not None and kind.credential(order.spec, order.status).waits_for_grace_period
         cause = " for a grace period to end" if in_grace else ""
         name = ref.workflow_id
-        print_stderr(
-            f"warning: the requested rotation of {name} is still waiting{cause}. See: c5c3-orders explain {name}"
-        )
+        print_stderr(f"warning: the requested rotation of {name} is still waiting{cause}. See: {cli()} explain {name}")
 
 
 def _why_goal_not_reached(kind: Kind, raw: Object, goal: WaitGoal) -> str:

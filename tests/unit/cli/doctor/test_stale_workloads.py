@@ -114,11 +114,11 @@ VHOST = {"passwordGeneration": 2, "lastRotation": at(-1)}
     ids=count(),  # a time in an ID would differ between pytest's processes
 )
 async def test_deployment_is_named_once_with_the_deadline_of_its_oldest_container(ordered, deadline):
-    (warning,) = await warnings(ordered, pod(-3), pod(-5), pod(0))
+    with given_options("--context=prod"):
+        (warning,) = await warnings(ordered, pod(-3), pod(-5), pod(0))
     assert warning.text.startswith("Deployment books/my-web still uses a replaced credential")
     assert deadline in warning.text
-    with given_options("--context=prod"):
-        assert warning.model_dump()["remedy"] == "kubectl --context=prod -n books rollout restart deployment/my-web"
+    assert warning.remedy == "kubectl --context=prod -n books rollout restart deployment/my-web"
     assert await warnings(ordered, pod(-1)) == []
 
 

@@ -2,7 +2,9 @@
 
 import pytest
 
-from worker.cli.output.errors import sanitize_line, simplify_bodies
+from activities.api.decision import parse_child
+from activities.api.kinds import KORC_USER
+from activities.api.response_bodies import simplify_bodies
 
 BEFORE = "Expected HTTP response code [201] when accessing [POST https://keystone/v3/users], but got 400 instead: "
 
@@ -25,6 +27,8 @@ def test_unrecognized_body_is_left_unchanged(body):
     assert simplify_bodies(BEFORE + body) == BEFORE + body
 
 
-def test_message_bodies_are_replaced_by_text_and_escape_codes_are_removed():
+def test_bodies_are_simplified_when_a_child_is_read_and_escape_codes_are_removed():
     message = f'{BEFORE}<html><title>Busy</title></html>\nTry later. {BEFORE}{{"error":{{"title":"\\u001b[2J"}}}}'
-    assert sanitize_line(message) == f"{BEFORE}Busy Try later. {BEFORE} [2J"
+    status = {"conditions": [{"type": "Progressing", "status": "True", "message": message}]}
+    (condition,) = parse_child(KORC_USER, {"metadata": {"name": "a"}, "status": status}).status.conditions
+    assert condition.message == f"{BEFORE}Busy Try later. {BEFORE} [2J"
