@@ -9,11 +9,10 @@ from tests.support.stack.admins import administrator, saved
 from tests.support.stack.services import KORC, account
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP, Plane, unique, until
-from tests.support.upgrades.installing import CHECKOUT, install, installed
+from tests.support.upgrades.installing import CHECKOUT, RELEASE_0_9, install, installed
 
 pytestmark = pytest.mark.timeout(900)
 PASSWORD, CREDENTIAL = "Password", "ApplicationCredential"
-RELEASE_0_9 = "f37c5d4e"
 
 
 async def placed(register, type_, plane=CP):

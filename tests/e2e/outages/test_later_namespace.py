@@ -10,7 +10,7 @@ from tests.support.stack.reused_names import deleted, preview, ready, rejected, 
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import TARGET, until
 from tests.support.stack.vhosts import needs_broker
-from tests.support.upgrades.installing import PREVIOUS, installed
+from tests.support.upgrades.installing import PREVIOUS, RELEASE_0_9, installed
 
 pytestmark = [pytest.mark.timeout(900), needs_broker]
 
@@ -83,12 +83,12 @@ async def test_after_restore_renews_the_records_of_a_restored_namespace(real_sta
         assert await it.has_data()
 
 
-async def test_upgrade_records_live_orders_and_limits_what_the_previous_release_has_left(
+async def test_upgrade_records_live_orders_and_limits_what_a_release_without_records_has_left(
     real_stack, tmp_path, tmp_path_factory
 ):
     shell = Shell(real_stack, tmp_path)
     async with preview(real_stack) as same, preview(real_stack) as later:
-        async with installed(real_stack, PREVIOUS, tmp_path_factory.mktemp("previous")):
+        async with installed(real_stack, RELEASE_0_9, tmp_path_factory.mktemp("previous")):
             await asyncio.gather(same.store_data(), later.store_data(), same.team.ready(), later.team.ready())
             await deleted(same.database, same.vhost)
             await strip(*later.team.orders)

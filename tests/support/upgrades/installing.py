@@ -21,8 +21,9 @@ from tests.support.deploy.openbao import contents
 from tests.support.stack.stage import PLANES, Object, Stage
 from tests.support.worker.program import Program, free_port
 
-PREVIOUS = "f37c5d4e"
+PREVIOUS = "a9c9a9d4"
 """A rollback to this release is supported."""
+RELEASE_0_9 = "f37c5d4e"
 RELEASE_0_8 = "ae5e556d"
 RELEASE_0_7 = "3ba19da1"
 RELEASE_0_6 = "7afbcbf1"

@@ -5,7 +5,7 @@ from pathlib import Path
 from tests.support.upgrades.installing import PREVIOUS
 from tests.unit.interface.interface import interface
 
-NEW_TYPES = {("activity", "apply_project_rules"), ("activity", "evict_pods")}
+NEW_TYPES = set()
 """The types that the previous release lacks. For each, `tests/prove/test_upgrade.py` has a rollback with open runs."""
 RELEASED = set((Path(__file__).with_name("releases") / f"{PREVIOUS}.txt").read_text().splitlines())
 
