@@ -19,7 +19,7 @@ from activities.api.decision import Body, Observed, Write, WriteOperation, annot
 from activities.api.kinds import KORC_ENDPOINT, KORC_PROJECT
 from activities.api.lockout import Lockout
 from activities.api.removal import LockoutProgress, access_done, access_pending, access_unchangeable
-from activities.keystone import adoption, korc, lookup
+from activities.keystone import adoption, ids, korc, lookup
 from activities.keystone.child import decide_child, force_korc_retry, retry_terminal_error, switch_credentials_ref
 from activities.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 
@@ -53,6 +53,8 @@ def decide_disabled(
     """
     if child.deleting:
         return access_pending(title, f"The resource is being deleted ({korc.quote_latest_message(child)}).")
+    if restoring := ids.check_dropped_id(child, observed.now):
+        return access_pending(title, restoring.message, restoring.writes)
     if not child.status.id:
         retry = _retry_creation(child, children, lockout, observed)
         return access_pending(

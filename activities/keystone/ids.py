@@ -2,17 +2,23 @@
 
 `c5c3-orders after-restore` puts them back into that status. Each record is a patch of the metadata alone, which does
 not wake K-ORC.
+
+K-ORC 3 also drops an id after any 404, even a gateway's. Once Keystone is back, it would search by the spec, and create
+a second resource if the first has not got its new name or URL yet. So the order puts the id back, with the terminal
+error that 2.6 reports after a 404. K-ORC then waits until an import has found the resource.
 """
 
 import re
 from dataclasses import replace
+from datetime import datetime
 from typing import NamedTuple
 
 from activities.api.child import Child
-from activities.api.children import ChildState
-from activities.api.decision import annotate, reference_to
+from activities.api.children import ChildState, waiting_for_write
+from activities.api.decision import WriteOperation, annotate, mention, patch, reference_to
 from activities.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER
-from activities.keystone import adoption
+from activities.api.times import rfc3339
+from activities.keystone import adoption, korc
 
 GRANT_IDS = "c5c3.io/grant"
 """Annotation with a `Grant` as text. It is on the grant's Lease, or for a KeystoneService on the RoleAssignment."""
@@ -62,6 +68,29 @@ def command_to_record(child: Child, id_: str) -> str:
     meta = child.metadata
     named = f"{child.kind.plural}.{child.kind.group} {meta.name}"
     return f"kubectl -n {meta.namespace} annotate --overwrite {named} {adoption.KEYSTONE_ID}={id_}"
+
+
+def check_dropped_id(child: Child, now: datetime) -> ChildState | None:
+    """Restores the id and stops K-ORC, if K-ORC has dropped the id and cannot search yet. Otherwise returns None."""
+    if child.status.id or not recorded_id(child) or child.deleting or not korc.is_retrying(child):
+        return None
+    stopped = {
+        "status": "False",
+        "reason": korc.UNRECOVERABLE,
+        "message": f"{korc.VANISHED}, or Keystone is unavailable",
+        "observedGeneration": child.metadata.generation,
+        "lastTransitionTime": rfc3339(now),
+    }
+    status = {
+        "id": recorded_id(child),
+        "conditions": [{"type": each, **stopped} for each in ("Available", "Progressing")],
+    }
+    body = {"metadata": {"resourceVersion": child.metadata.resource_version, "annotations": {}}, "status": status}
+    restoring = patch(
+        reference_to(child), body, operation=WriteOperation.UNLATCH, log="restored the ID that K-ORC lost"
+    )
+    message = f"K-ORC has lost the ID of {mention(reference_to(child))}. {korc.quote_latest_message(child)}"
+    return waiting_for_write(child, message, restoring)
 
 
 def is_replaced_project(child: Child) -> bool:

@@ -3,9 +3,9 @@
 A **probe** is a temporary import of the resource, and a **proof** is a probe for a resource that always exists: the
 recorded role on a served plane, otherwise the plane's domain.
 
-K-ORC takes a failed list for an empty one, and any 404 for a missing resource, although a gateway without a route sends
-one too. So only an import that resolves shows that Keystone works. `look_up` has the one rule that follows from this: a
-resource is gone if its probe is empty, and a proof that is made afterwards resolves within `TRUST`.
+K-ORC takes any 404 for a missing resource, although a gateway without a route sends one too. Version 2.6 also takes a
+failed list for an empty one. So only an import that resolves shows that Keystone works. `look_up` has the one rule that
+follows: a resource is gone if its probe is empty, and a proof that is made afterwards resolves within `TRUST`.
 
 An outage could still end between the two. So callers also make a proof first wherever a wrong result would last: before
 a resync or a lockout records that a resource is gone, and as `Lookup.prior` when they confirm a deletion. After a

@@ -164,6 +164,7 @@ def decide_managed_resource(order: OrderRef, resource: ManagedResource, observed
         or legacy.check_shared(resource, child, observed)
         or _check_adopted_foreign(resource, child, observed)
         or _check_replaced_project(resource, child)
+        or ids.check_dropped_id(child, observed.now)
     )
     if not_own:
         return not_own

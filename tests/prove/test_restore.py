@@ -7,6 +7,7 @@ import pytest
 
 from deploy.local import kube
 from tests.support.stack.backups import KORC, Backup, stopped
+from tests.support.stack.korc_version import assignment_controller
 from tests.support.stack.lockouts import whole_tenant
 from tests.support.stack.restore import restore_and_delete
 from tests.support.stack.restore_changes import change, keystone_rows, restore_after_changes
@@ -99,7 +100,7 @@ async def test_namespace_that_was_revoked_after_the_backup_gets_no_access_back(r
 async def test_role_that_was_not_granted_at_the_backup_is_listed_and_then_granted(real_stack, shell, tenants):
     team = tenants()
     await team.ready(team.user, team.project)
-    async with real_stack.without("standin-roleassignment"):
+    async with real_stack.without(assignment_controller()):
         await team.role.place()
         await until(lambda: team.role.child("RoleAssignment", "assignment"), bool)
         backup = await Backup(real_stack, [team.user, team.project, team.role]).take()

@@ -35,7 +35,9 @@ from tests.support.upgrades.round_trip import upgraded
 pytestmark = pytest.mark.timeout(1800)
 
 
-@pytest.mark.parametrize("commit", [RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9])
+@pytest.mark.parametrize(
+    "commit", [RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9]
+)
 async def test_orders_with_all_fields_are_served_unchanged_after_an_upgrade(real_stack, tmp_path, commit):
     async with upgraded(real_stack, commit, tmp_path):
         pass

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support import clock
-from tests.support.fakes.rules import MAIN
+from tests.support.fakes.rules import V3
 from tests.support.stories.databases import Databases
 from tests.support.stories.known import KINDS, KNOWN, play_seed, undisturbed
 from tests.support.stories.projects import Projects
@@ -17,7 +17,7 @@ ON_A_REAL_SERVER = (Projects, Databases)
 
 @pytest.mark.parametrize("kind", ON_A_REAL_SERVER)
 def test_order_is_served_on_a_real_api_server_when_no_fault_is_injected(kind: type[Story], world: World) -> None:
-    clock.run(undisturbed(kind(MAIN, world)))
+    clock.run(undisturbed(kind(V3, world)))
 
 
 @pytest.mark.prove

@@ -6,7 +6,7 @@ import pytest
 
 from deploy.local.parts.keystone import REGION
 from tests.support.stack.entries import endpoints
-from tests.support.stack.services import account, has_regions
+from tests.support.stack.services import HAS_REGIONS, account
 from tests.support.stack.stage import CP, until
 from tests.support.stack.tenants import Ordered
 
@@ -26,12 +26,12 @@ async def test_entry_appears_in_the_catalog_can_be_changed_and_is_removed(entrie
         serviceID=service["id"], endpoints=[{"interface": each, "id": ids[each]} for each in ("public", "internal")]
     )
 
-    in_region = ["https://dns.example.com/public"] if await has_regions(entry.stage) else []
+    in_region = ["https://dns.example.com/public"] if HAS_REGIONS else []
     assert await entry.found_in(REGION) == in_region
     for region, id_ in re.findall(r"openstack endpoint set --region (\w+) (\w+)", message):
         await entry.stage.keystone.request("PATCH", f"/endpoints/{id_}", {"endpoint": {"region_id": region}})
     await entry.edit(endpoints=endpoints("public", host="moved.example.com"))
-    await entry.wait_for_message("CatalogReady", "with 1 endpoint.")
+    await entry.wait_for_message("CatalogReady", "with 1 endpoint")
     assert await entry.urls() == {"public": "https://moved.example.com/public"}
     assert await entry.found_in(REGION) == ["https://moved.example.com/public"]
     await until(entry.children, lambda found: not [name for name in found if name.endswith("-probe")])

@@ -16,6 +16,7 @@ from tests.support.stack.services import (
     Service,
     account,
     catalog,
+    catalog_children,
     decoded,
     full_service,
     login_of,
@@ -96,7 +97,7 @@ async def _has_its_children(service: Service, live: Object) -> None:
     objects = await until(service.objects, lambda found: not any("probe" in name for name in found))
     roles = [f"{kind}-{slug(role)}" for role in ("member", "reader") for kind in ("Role/role", "RoleAssignment/assign")]
     assert service.of_ours(objects) == {
-        "Service/service", "Endpoint/endpoint-public", "Endpoint/endpoint-internal", "Project/project", "User/user",
+        *catalog_children("public", "internal"), "Project/project", "User/user",
         "Secret/password-v1", "Secret/source", "PushSecret/backup", f"ExternalSecret/{service.name}-credentials",
         *roles,
     }  # fmt: skip

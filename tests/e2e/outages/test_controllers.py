@@ -19,6 +19,8 @@ from tests.support.stack.services import (
     Service,
     account,
     catalog,
+    catalog_children,
+    endpoint_suffix,
     full_service,
     slug,
 )
@@ -83,7 +85,7 @@ async def test_rotation_keeps_the_old_password_and_is_not_ready_until_korc_appli
 async def test_overdue_refresh_of_an_endpoint_is_requested_from_korc_again(
     real_stack: Stage, register: Register
 ) -> None:
-    kind, suffix = "Endpoint", "endpoint-public"
+    kind, suffix = "Endpoint", endpoint_suffix("public")
     order = register("refresh", catalog=catalog("public"))
     await order.place()
     await order.is_ready()
@@ -149,7 +151,7 @@ async def test_catalog_and_account_are_not_ready_until_children_removed_from_the
     assert await service.logs_in() is not None
 
     await blocks.is_ready(90)
-    assert await blocks.children() == {"Service/service", "Endpoint/endpoint-public", "Endpoint/endpoint-internal"}
+    assert await blocks.children() == catalog_children("public", "internal")
     assert (await blocks.consumer(), await blocks.stored()) == (None, None)
     assert (await blocks.user_rows(), await blocks.project_rows()) == ([], [])
     assert "account" not in ((await blocks.live()) or {})["status"]

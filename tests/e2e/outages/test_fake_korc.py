@@ -9,6 +9,7 @@ from contextlib import AbstractAsyncContextManager
 import pytest
 
 from tests.support.stack.korc_sites import Site, fake_site, real_site
+from tests.support.stack.korc_version import korc_version
 from tests.support.stack.stage import Object, unique
 
 # The result changes only with the fake or with K-ORC, and not with the product.
@@ -319,7 +320,7 @@ async def play(scenario: Callable[[Site], Awaitable[None]], site: Site) -> tuple
 
 @pytest.mark.parametrize("scenario", SCENARIOS)
 async def test_the_fake_korc_writes_the_same_statuses_as_the_real_one(real_stack, scenario):
-    async with fake_site(unique("compared")) as fake:
+    async with fake_site(unique("compared"), korc_version()) as fake:
         fake_histories, fake_facts = await play(scenario, fake)
     async with real_site(real_stack, fake) as real:
         real_histories, real_facts = await play(scenario, real)

@@ -15,7 +15,7 @@ from tests.support.stack.stage import CHILDREN, until
 pytestmark = pytest.mark.timeout(900)
 
 # K-ORC's words for a 404, to a search and to an import by id.
-WAITS_AFTER_404 = re.compile(r"until Keystone responds \(K-ORC: [^)]*(created externally|does not exist)")
+WAITS_AFTER_404 = re.compile(r"until Keystone responds \(K-ORC: [^)]*(created externally|does not exist|but got 404)")
 
 
 async def has_judged_the_404(order):
@@ -147,9 +147,35 @@ async def test_404_for_the_user_does_not_confirm_a_revocation(real_stack, tenant
                 await leaving.delete()
                 await fault.answered(count=3)
                 await user.patch_child("User", "user", {"status": {"conditions": None}}, "status")  # wakes K-ORC
-                await until(lambda: user.child("User", "user"), lambda child: "has been deleted" in str(child))
+                await until(
+                    lambda: user.child("User", "user"), lambda child: re.search("has been deleted|got 404", str(child))
+                )
             await leaving.gone(120)
             assert (await tenant.roles(), await tenant.credentials()) == ({"member"}, [])
             assert await leaving.children() == {}
         finally:
             await set_pause(None)
+
+
+@pytest.mark.parametrize("collection", ["users", "services", "endpoints"])
+async def test_404s_that_begin_with_a_rename_or_a_new_url_create_no_second_resource(real_stack, register, collection):
+    """K-ORC 3 drops the ID after the 404, and would then search by the new name or URL."""
+    service = register(catalog=catalog("public"), account=lambda name: account(name, "member"))
+    updates = []
+
+    def from_the_update_on(request):
+        if request.method == "PATCH" and request.path.startswith(f"/v3/{collection}/"):
+            updates.append(request)
+        return bool(updates)
+
+    async with gateway_before_keystone(real_stack) as gateway:
+        with gateway.answering(404, to=from_the_update_on) as fault:
+            await service.place()
+            if collection == "endpoints":
+                await service.is_ready()
+                await service.edit(catalog={"endpoints": [{"interface": "public", "url": "https://moved.example.com"}]})
+            await fault.answered(collection, count=2)
+            await until(service.live, lambda live: re.search("404|has been deleted", json.dumps(live["status"])))
+            await asyncio.sleep(3)  # the outage outlasts the order's reaction
+        await service.is_ready(180)
+        assert sum(each.method == "POST" and each.path == f"/v3/{collection}" for each in gateway.relayed) == 1

@@ -19,6 +19,7 @@ from tests.support.fakes.external_secrets import STORE_FINALIZER
 from tests.support.pasting import HOSTILE_NAMES, pasted_arguments
 from tests.support.stack.admins import administrator, saved
 from tests.support.stack.broken_installation import a_kind_unserved, a_right_revoked
+from tests.support.stack.korc_version import assignment_controller
 from tests.support.stack.people import editor
 from tests.support.stack.services import account, catalog
 from tests.support.stack.shell import Shell, for_openbao
@@ -142,7 +143,7 @@ async def test_revoke_and_undo_act_only_on_the_control_plane_that_reports_them(r
     await asyncio.gather(*(each.ready(each.user, each.project, each.role) for each in (revoked, spared)))
     grant = await revoked.role.status()
     try:
-        async with real_stack.without("standin-roleassignment"):
+        async with real_stack.without(assignment_controller()):
             await shell.run(f"! c5c3-orders revoke team-a --plane {OWN.name} --yes --timeout 5s")
             repeat = remedy_for(await doctor(shell), "revoke team-a", "is not complete")
         await shell.run(f"{command_in(repeat, 'c5c3-orders')} --yes")

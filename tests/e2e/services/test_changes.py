@@ -14,7 +14,6 @@ from tests.support.stack.services import (
     BESIDE_THE_PLANE,
     FINALIZER,
     ORDERS,
-    REGIONS,
     RESOURCES,
     Service,
     account,
@@ -40,7 +39,7 @@ async def own_plane(real_stack: Stage) -> AsyncIterator[Plane]:
     }
     await real_stack.plane(plane, spec, "team-b")
     yield plane
-    for resource in (*(RESOURCES[kind] for kind in BESIDE_THE_PLANE), REGIONS):
+    for resource in (RESOURCES[kind] for kind in BESIDE_THE_PLANE):
         for one in await kube.items(real_stack.stack, "management", resource, plane.namespace):
             await real_stack.delete("management", resource, plane.namespace, one["metadata"]["name"])
     await real_stack.drop_plane(plane)

@@ -9,7 +9,7 @@ import pytest_asyncio
 
 from deploy.local import kube
 from tests.support.audit import WRITES, Audit
-from tests.support.stack.services import SERVICE_TYPE, Service, account, catalog
+from tests.support.stack.services import SERVICE_TYPE, Service, account, catalog, catalog_children
 from tests.support.stack.stage import PLANES, Object, Order, Plane, Stage, condition, reason, unique, until
 
 pytestmark = pytest.mark.timeout(600)
@@ -157,7 +157,7 @@ async def test_collision_ends_when_the_foreign_resource_is_deleted(real_stack: S
         await service.reads("catalog", "CatalogRegistered")
         await service.edit(account=None)
         await service.is_ready()
-        await until(service.children, lambda found: found == {"Service/service", "Endpoint/endpoint-public"})
+        await until(service.children, lambda found: found == catalog_children("public"))
         live = await service.live()
         assert live is not None
         assert "account" not in live["status"]

@@ -61,6 +61,17 @@ class TokenRefused(Refused):
         self.status = 401
 
 
+class RoleNotFound(Refused):
+    """The 404 for a list of application credentials, one of which lists a deleted role."""
+
+    def __init__(self) -> None:
+        request = "[GET https://keystone.example.org/v3/users/0/application_credentials?name=a]"
+        body = '{"error":{"code":404,"message":"Could not find role: 0123.","title":"Not Found"}}'
+        words = f"Expected HTTP response code [200 204 300] when accessing {request}, but got 404 instead: {body}\n"
+        Exception.__init__(self, words)
+        self.status = 404
+
+
 @dataclass
 class Resource:
     """maker   the K-ORC object that it was made for, or the person who made it

@@ -4,14 +4,21 @@ Most rules are built into the fakes, and tests/e2e/outages/test_fake_korc.py com
 Rules that differ between K-ORC versions have a name that the fake checks.
 """
 
-V2_6, V3_PRE, MAIN = "2.6.0", "v3.0-pre1", "c22784ca"
-VERSIONS = (V2_6, V3_PRE, MAIN)
-"""The K-ORC that is served today, a later one, and its main branch."""
+V2_6, V3 = "2.6.0", "3.0.0-pre2"
+VERSIONS = (V2_6, V3)
+"""The K-ORC of the local stack, and the one that the manual installs."""
 
-BROKEN_ENDS = "a broken connection or a refused new login during a write ends the retries"
+BROKEN_ENDS = "a broken connection during a write ends the retries"
 MADE_ANEW = "a managed resource that vanished loses its id, and is then made anew or adopted"
+EMPTY_LIST = "a list that fails reads as an empty one"
+UNREAD_IS_MISSING = "a credential that cannot be read counts as not found"
+READ_AFTER_LIST = "a resource that a list has found is read by its id before it is used"
+TERMINAL_IS_UNAVAILABLE = "after a terminal error, a resource that was not read is unavailable instead of unknown"
 
-FOLLOWED_BY = {BROKEN_ENDS: (V2_6, MAIN), MADE_ANEW: (V3_PRE, MAIN)}
+FOLLOWED_BY = {
+    **dict.fromkeys((BROKEN_ENDS, EMPTY_LIST, UNREAD_IS_MISSING), (V2_6,)),
+    **dict.fromkeys((MADE_ANEW, READ_AFTER_LIST, TERMINAL_IS_UNAVAILABLE), (V3,)),
+}
 """The versions of K-ORC that follow a rule, where not all do."""
 
 RULES = {
@@ -29,6 +36,7 @@ RULES = {
         "an import by filter that finds nothing is repeated after 15 s",
         "any 404 counts as the absence of the resource, whoever has sent it",
         MADE_ANEW,
+        READ_AFTER_LIST,
     ),
     "K-ORC internal/controllers/project/actuator.go": (
         "a project is listed by name, domain and tags",
@@ -50,14 +58,20 @@ RULES = {
     ),
     "K-ORC internal/controllers/applicationcredential/actuator.go": (
         "a credential is listed by name, user and description",
+        "since version 3, a managed credential is read with the id of its User object, and waits for that id",
     ),
     "K-ORC internal/controllers/generic/status/status.go": ("a failed reconciliation drops `status.resource`",),
     "K-ORC api/v1alpha1/service_types.go": (
         "a status with a description above 255 characters is refused; for a user the limit is 1,024",
     ),
-    "K-ORC internal/osclients/applicationcredential.go": ("a credential that cannot be read counts as not found",),
-    "K-ORC internal/osclients/identity.go": ("a list that fails reads as an empty one",),
+    "K-ORC internal/osclients/applicationcredential.go": (
+        UNREAD_IS_MISSING,
+        "an imported credential of another user is searched among all users, which only an admin may list",
+    ),
+    "K-ORC internal/controllers/generic/status/conditions.go": (TERMINAL_IS_UNAVAILABLE,),
+    "K-ORC internal/osclients/identity.go": (EMPTY_LIST,),
     "K-ORC internal/util/errors/errors.go": (
+        "a refused new login during a write ends the retries",
         "409 ends the retries; 400, 403 and a refused first login never do",
         BROKEN_ENDS,
     ),

@@ -12,7 +12,6 @@ from deploy.local import kube
 from deploy.local.api import Api
 from deploy.local.parts import planes, rabbitmq
 from tests.support.stack.databases import DATABASES, GENERATORS
-from tests.support.stack.services import REGIONS
 from tests.support.stack.stage import CP, PLANES, Object, Placed, Stage, until
 from tests.support.stack.tenants import CHILD_RESOURCES
 from tests.support.stack.vhosts import Vhost
@@ -51,7 +50,7 @@ class Backup:
         return self
 
     async def objects(self) -> dict[Place, Object]:
-        resources = (*CHILD_RESOURCES.values(), REGIONS, DATABASES, GENERATORS, PLANES)
+        resources = (*CHILD_RESOURCES.values(), DATABASES, GENERATORS, PLANES)
         lists = {("management", resource) for resource in resources}
         lists |= {(order.cluster, resource) for order in self.orders for resource in (order.resource, "secrets")}
         texts = {*self.more, *(order.name for order in self.orders)}

@@ -154,9 +154,9 @@ class Site(ABC):
 class FakeSite(Site):
     admin_password = ADMIN_PASSWORD
 
-    def __init__(self, cluster: FakeApiServer, stem: str, events: list[Object]) -> None:
+    def __init__(self, cluster: FakeApiServer, stem: str, events: list[Object], version: str) -> None:
         super().__init__(cluster, stem, events)
-        self._server, self._korc = cluster, FakeKorc(cluster, stem)
+        self._server, self._korc = cluster, FakeKorc(cluster, stem, version=version)
         self._keystone = self._korc.keystone
 
     async def login(self, name: str, auth: Object) -> None:
@@ -307,10 +307,10 @@ class RealSite(Site):
 
 
 @asynccontextmanager
-async def fake_site(stem: str) -> AsyncIterator[FakeSite]:
+async def fake_site(stem: str, version: str) -> AsyncIterator[FakeSite]:
     server = FakeApiServer()
     async with recording(server, _KINDS.values(), stem) as events:
-        yield FakeSite(server, stem, events)
+        yield FakeSite(server, stem, events, version)
 
 
 @asynccontextmanager

@@ -17,6 +17,8 @@ import yaml
 from deploy.local import kube
 from deploy.local.parts import openbao
 from tests.support.audit import OPERATOR, Audit, Request
+from tests.support.fakes.rules import V3
+from tests.support.stack.korc_version import korc_version
 from tests.support.stack.stage import PATIENCE, Object, Placed, Plane, Stage, condition, until
 
 ORDERS = "keystoneservices.c5c3.io"
@@ -25,22 +27,29 @@ GENERATION = "cobaltcore.c5c3.io/password-generation"
 KORC = "openstack.k-orc.cloud"
 SECRETS, LEASES = "secrets", "leases.coordination.k8s.io"
 PUSHES, FETCHES = "pushsecrets.external-secrets.io", "externalsecrets.external-secrets.io"
-BESIDE_THE_PLANE = ("RoleAssignment", "Role", "Endpoint", "Service", "User", "Project", "Domain")
+HAS_REGIONS = korc_version() == V3
+"""True if the stack's K-ORC puts endpoints into their region. An order with endpoints then imports that Region."""
+_REGION = ("Region",) if HAS_REGIONS else ()
+BESIDE_THE_PLANE = ("RoleAssignment", "Role", "Endpoint", "Service", "User", "Project", "Domain", *_REGION)
 RESOURCES = {kind: f"{kind.lower()}s.{KORC}" for kind in BESIDE_THE_PLANE} | {
     "Secret": SECRETS,
     "Lease": LEASES,
     "PushSecret": PUSHES,
     "ExternalSecret": FETCHES,
 }
-REGIONS = f"regions.{KORC}"
-"""Not in `RESOURCES`, because only a K-ORC newer than 2.6 has the kind. An order with endpoints then imports one."""
 SERVICE_TYPE = "registry" + os.environ.get("PYTEST_XDIST_WORKER", "")
 """Each test process has its own, because an order reports the other services of its type."""
 
 
-async def has_regions(stage: Stage) -> bool:
-    """True if the stack's K-ORC puts endpoints into their region."""
-    return await kube.get(stage.stack, "management", "customresourcedefinitions", None, REGIONS) is not None
+def endpoint_suffix(interface: str) -> str:
+    """The end of the name of a KeystoneService's Endpoint."""
+    return f"region-ep-{interface}" if HAS_REGIONS else f"endpoint-{interface}"
+
+
+def catalog_children(*interfaces: str) -> set[str]:
+    """The children of a catalog block with these endpoints, as `Service.children` names them."""
+    endpoints = {f"Endpoint/{endpoint_suffix(interface)}" for interface in interfaces}
+    return {"Service/service", *endpoints, *(["Region/region"] if HAS_REGIONS else [])}
 
 
 def slug(role: str) -> str:
@@ -273,8 +282,6 @@ class Service(Placed):
     async def left_nothing(self, *, project_stays: bool = False) -> None:
         """No child, no claim, nothing in OpenBao or Keystone, and no run is left of a deleted order."""
         assert await self.left() == {}
-        regions = await kube.items(self.stage.stack, "management", REGIONS, self.plane.namespace)
-        assert [region for region in regions if region["metadata"]["name"].startswith(self.prefix)] == []
         assert await self.consumer() is None
         assert (await self.stored(), await self.stored("metadata")) == (None, None)
         assert self.catalog is None or await self.service_rows() == []

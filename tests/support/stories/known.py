@@ -5,7 +5,7 @@ import re
 from random import Random
 
 from tests.support import clock
-from tests.support.fakes.rules import MAIN, V2_6, V3_PRE, VERSIONS
+from tests.support.fakes.rules import V2_6, V3, VERSIONS
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries
 from tests.support.stories.groups import Groups
@@ -71,7 +71,7 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
     ),
     "a user that is deleted while the revocation of its role is unconfirmed": (
         Sharing,
-        V3_PRE,
+        V3,
         """
         the order 'one' is deleted; a minute passes
         a gateway answers 404 in Keystone's place; 10 s pass
@@ -91,7 +91,7 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
     ),
     "a restricted admin who is refused the deletion of a credential without an id": (
         EditedPlane,
-        MAIN,
+        V3,
         """
         Keystone stops answering
         the namespace is revoked; a minute passes
@@ -179,7 +179,7 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
     ),
     "an unrevoked order whose successor is deleted before it was served": (
         Databases,
-        V3_PRE,
+        V3,
         """
         the order 'one' is placed, backed up a minute later, and deleted
         the client certificate is lost for 3000 seconds; 10 s pass
@@ -214,7 +214,7 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
     ),
     "a project in the place of the order's": (
         Projects,
-        MAIN,
+        V3,
         """
         the order 'one' is placed; a minute passes
         somebody deletes the project in Keystone and creates another one
@@ -223,7 +223,7 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
     ),
     "a user that is replaced while the namespace is revoked": (
         Services,
-        MAIN,
+        V3,
         """
         the order 'one' is placed; a minute passes
         nothing happens; a minute passes
@@ -235,7 +235,7 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
     ),
     "a project that nobody could see": (
         Projects,
-        V3_PRE,
+        V3,
         """
         somebody creates the project in Keystone
         Keystone stops answering
@@ -261,7 +261,7 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
     ),
     "a disabled user whose probe a busy K-ORC reports with the id first": (
         Tenants,
-        V3_PRE,
+        V3,
         """
         the credential is lost and restored with status; a minute passes
         the administrator disables the user; 10 s pass
@@ -327,7 +327,8 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
 def draw(kind: type[Story], seed: int) -> tuple[str, list[str]]:
     """Returns the K-ORC version and the lines of a random story. They change only with the kind's events."""
     dice = Random(f"{kind.__name__} {seed}")
-    return dice.choice(VERSIONS), kind.random_lines(dice)
+    # Two of three stories run on the version that the manual installs.
+    return dice.choice((*VERSIONS, V3)), kind.random_lines(dice)
 
 
 def play_seed(kind: type[Story], seed: int, real: World | None = None) -> None:

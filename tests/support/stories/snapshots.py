@@ -16,10 +16,12 @@ from functools import cache, partial
 from types import FunctionType
 from typing import Any
 
+import pytest
+
 from activities.api.kinds import Kind
 from activities.engine.steps import Registry
 from tests.support import clock
-from tests.support.fakes.rules import V2_6
+from tests.support.fakes.rules import V2_6, VERSIONS
 from tests.support.stories.left_out import LeftOut
 from tests.support.stories.story import Story
 
@@ -37,6 +39,18 @@ def begun_test(kind: type[Story], test: Callable[..., Awaitable[None]]) -> Calla
     _, *others = inspect.signature(test).parameters.values()
     wrapper.__signature__ = inspect.Signature(others)
     return wrapper
+
+
+def begun_test_on_each_korc(kind: type[Story], test: Callable[..., Awaitable[None]]) -> Callable[..., None]:
+    """Like `begun_test`, but the test runs once for each version of K-ORC."""
+
+    async def on_version(story: Story, korc: str, **parameters: Any) -> None:
+        story.korc.version = korc
+        await test(story, **parameters)
+
+    korc = inspect.Parameter("korc", inspect.Parameter.POSITIONAL_OR_KEYWORD)
+    on_version.__signature__ = inspect.Signature([*inspect.signature(test).parameters.values(), korc])
+    return pytest.mark.parametrize("korc", VERSIONS)(begun_test(kind, on_version))
 
 
 def run_begun(kind: type[Story], test: Callable[[Any], Awaitable[None]]) -> None:

@@ -7,7 +7,7 @@ import pytest
 from activities.api.kinds import KORC_PROJECT, KORC_USER
 from activities.keystone import confirmation
 from tests.support.fakes.keystone import SOMEBODY
-from tests.support.fakes.rules import V2_6, V3_PRE
+from tests.support.fakes.rules import V2_6, V3
 from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.sample_orders import assignment, credential, project, service, user
 from tests.support.stories.story import Story, ready
@@ -35,7 +35,7 @@ async def survives_its_child(story, ref):
     assert story.keystone.list("User", {"name": ref.name}) or story.keystone.list("Project", {"name": ref.name})
 
 
-@pytest.mark.parametrize("korc", [V2_6, V3_PRE])
+@pytest.mark.parametrize("korc", [V2_6, V3])
 @pytest.mark.parametrize(
     ("place", "turns"),
     [
@@ -85,7 +85,7 @@ async def test_outage_that_ends_between_a_search_and_its_proof_confirms_nothing(
     assert (await story.world.find(ref), story.keystone.list("User", {"name": ref.name})) == (None, [])
 
 
-@pytest.mark.parametrize("korc", [V2_6, V3_PRE])
+@pytest.mark.parametrize("korc", [V2_6, V3])
 @story_test
 async def test_survivor_is_deleted_by_its_id_and_never_by_its_name(story, korc):
     story.korc.version = korc

@@ -3,7 +3,7 @@
 import pytest
 
 from activities.api.kinds import KORC_USER
-from tests.support.fakes.rules import MAIN
+from tests.support.fakes.rules import V3
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.entries import Entries, endpoints
 from tests.support.stories.known import in_memory
@@ -145,7 +145,7 @@ async def test_a_foreign_user_that_has_taken_the_name_is_left_alone(story):
 
 @story_test
 async def test_undo_leaves_a_user_alone_that_has_taken_the_name_during_the_lockout(story):
-    story.korc.version = MAIN
+    story.korc.version = V3
     lockout = LockedOut(story)
     await lockout.take()
     story.keystone.remove(story.keystone.id_of("User", "one-user"))
@@ -158,7 +158,7 @@ async def test_undo_leaves_a_user_alone_that_has_taken_the_name_during_the_locko
 
 @in_memory(Entries)
 async def test_undo_does_not_make_an_endpoint_again_that_was_deleted_during_the_lockout(story):
-    story.korc.version = MAIN
+    story.korc.version = V3
     await story.is_placed("one")
     await story.turns(12)
     lockout = LockedOut(story)

@@ -7,7 +7,7 @@ Once a case is fixed, delete its row and its entry, and move its lines to `KNOWN
 
 import pytest
 
-from tests.support.fakes.rules import V3_PRE
+from tests.support.fakes.rules import V3
 from tests.support.stories import left_out
 from tests.support.stories.databases import Databases
 from tests.support.stories.groups import Groups
@@ -72,7 +72,7 @@ def test_user_that_korc_3_has_made_again_ends_with_its_order() -> None:
         somebody deletes the User in Keystone
         somebody edits the K-ORC User of 'one'; a minute passes
         """
-    play_limit(left_out.REMADE_BY_KORC, Services, lines, fails_with="is left: .*imager", korc=V3_PRE)
+    play_limit(left_out.REMADE_BY_KORC, Services, lines, fails_with="is left: .*imager", korc=V3)
 
 
 @pytest.mark.xfail(
@@ -84,7 +84,7 @@ def test_foreign_user_that_has_replaced_the_orders_own_is_not_adopted_by_korc_3(
         somebody deletes the User in Keystone and creates another one; a minute passes
         somebody edits the K-ORC User of 'one'; 10 s pass
         """
-    play_limit(left_out.ADOPTED_BY_KORC, Services, lines, fails_with="changes User 'imager'", korc=V3_PRE)
+    play_limit(left_out.ADOPTED_BY_KORC, Services, lines, fails_with="changes User 'imager'", korc=V3)
 
 
 @pytest.mark.xfail(

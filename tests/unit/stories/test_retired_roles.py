@@ -4,14 +4,14 @@ import re
 
 import pytest
 
-from activities.api.kinds import KORC_ROLE
+from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE
 from activities.api.order import OrderRef
 from activities.keystone.findings import FINDING
 from activities.keystone.logins.condition import remark_in
-from tests.support.fakes.keystone import INSTALLATION
+from tests.support.fakes.keystone import INSTALLATION, SOMEBODY
 from tests.support.stories.leaks import rotate_now
 from tests.support.stories.rotation import KINDS, generation, holder, logs_in, rotate
-from tests.support.stories.snapshots import begun_test
+from tests.support.stories.snapshots import begun_test_on_each_korc
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, reported
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER
@@ -98,7 +98,7 @@ class RetiredRoles(Tenants):
 
 
 def story_test(test):
-    return begun_test(RetiredRoles, test)
+    return begun_test_on_each_korc(RetiredRoles, test)
 
 
 # -- a team removes a role --------------------------------------------------------------------------------------------
@@ -309,6 +309,54 @@ async def test_previous_credential_is_named_if_its_role_is_deleted_during_the_gr
     await story.turns(16)
     await story.works_at(ref, 3)
     assert previous in remark_in(await story.messages(ref))
+
+
+async def lose_manual_role(story):
+    """Returns an order whose credential lists a role that was granted, withdrawn and deleted manually."""
+    ref, story.user = await holder(story, "credential")
+    (grant, *_) = story.keystone.list("RoleAssignment", {"userID": story.user})
+    legacy = story.keystone.id_of("Role", "legacy")
+    story.keystone.create("RoleAssignment", story.keystone.rows[grant].fields | {"roleID": legacy}, SOMEBODY)
+    await rotate_now(story, ref)
+    await story.turns(20)
+    assert "legacy" in (await logs_in(story, ref)).roles
+    story.keystone.remove(story.legacy_grant())
+    story.delete_legacy_role()
+    return ref
+
+
+@story_test
+async def test_resync_reports_a_credential_that_lists_a_manually_granted_and_deleted_role(story):
+    ref = await lose_manual_role(story)
+    await story.resync(ref)
+    assert (await reported(story, ref))[0] == "MissingInKeystone"
+
+
+@pytest.mark.parametrize("is_disabled", [False, True])
+@story_test
+async def test_order_whose_credential_lists_a_deleted_role_can_be_deleted(story, is_disabled):
+    ref = await lose_manual_role(story)
+    story.keystone.rows[story.user].fields["enabled"] = not is_disabled
+    await story.delete_order(ref)
+    await story.turns(30)
+    assert await story.world.find(ref) is None
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+@story_test
+async def test_unreadable_credential_whose_id_is_lost_is_replaced_or_released(story, is_deleted):
+    """A restore loses the ID, and so does K-ORC 3 when it reads the credential again."""
+    ref = await lose_manual_role(story)
+    (child,) = (await story.admin.list(KORC_APPLICATION_CREDENTIAL, story.plane))["items"]
+    await story.korc._patch_status({**child, "kind": "ApplicationCredential"}, dict.fromkeys(child["status"]))
+    await story.korc.turn()
+    if is_deleted:
+        await story.delete_order(ref)
+    await story.turns(30)
+    if is_deleted:
+        assert await story.world.find(ref) is None
+    else:
+        await story.works_at(ref, 3)
 
 
 @story_test

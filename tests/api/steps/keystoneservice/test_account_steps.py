@@ -14,7 +14,7 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
 from activities.keystone.logins.passwords import GENERATION
 from activities.kinds.keystoneservice import delivery
-from tests.support.fakes.rules import MAIN
+from tests.support.fakes.rules import V3
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
 from tests.support.services import ACCOUNT, Registered
@@ -262,7 +262,7 @@ async def test_foreign_user_that_took_the_name_of_our_vanished_user_is_left_alon
     """A newer K-ORC takes it over at the next change of the User."""
     ref = await ordered(registered)
     keystone = registered.keystone
-    registered.korc.version = MAIN
+    registered.korc.version = V3
     async with registered.playing():
         await registered.reconcile_until_ready(ref)
         keystone.remove(keystone.id_of("User", "images"))

@@ -9,7 +9,7 @@ from activities.api.kinds import KEYSTONE_SERVICE, KORC_ENDPOINT, KORC_REGION, K
 from activities.engine.projection import DecisionWriter
 from tests.support import clock
 from tests.support.fakes.keystone import REGION, SOMEBODY
-from tests.support.fakes.rules import MAIN
+from tests.support.fakes.rules import V3
 from tests.support.stories.entries import endpoints
 from tests.support.stories.regions import URL, Entry
 from tests.support.stories.story import Story, ready
@@ -51,7 +51,7 @@ def kill_after_each_write(monkeypatch):
 @both_kinds
 def test_service_region_and_endpoint_children_match_the_order_and_the_planes_region(kind):
     async def play():
-        story = kind(MAIN)
+        story = kind(V3)
         await story.korc_is_upgraded()
         await story.serve()
         await story.has_moved()
@@ -76,7 +76,7 @@ def test_service_region_and_endpoint_children_match_the_order_and_the_planes_reg
 @pytest.mark.parametrize("set_by_hand", [False, True])
 def test_endpoint_moves_to_its_region_without_a_gap_although_each_step_is_killed(kind, set_by_hand, monkeypatch):
     async def play():
-        story = kind(MAIN)
+        story = kind(V3)
         await story.serve()
         (id_,) = story.keystone.list("Endpoint", {})
         assert (await story.message()).endswith(f"to run once: openstack endpoint set --region RegionOne {id_}")
@@ -98,7 +98,7 @@ def test_endpoint_moves_to_its_region_without_a_gap_although_each_step_is_killed
 @pytest.mark.parametrize("writes", [3, 5, 6, 10])
 def test_service_deleted_while_its_endpoint_moves_to_the_region_leaves_nothing(writes, set_by_hand, monkeypatch):
     async def play():
-        story = Service(MAIN)
+        story = Service(V3)
         await story.serve()
         if set_by_hand:
             (row,) = [row for row in story.keystone.rows.values() if row.kind == "Endpoint"]
@@ -135,7 +135,7 @@ def _either_child_may_write(story):
 )
 def test_an_endpoint_that_an_administrator_has_changed_moves_only_once_that_is_undone(kind, change, field, reported):
     async def play():
-        story = kind(MAIN)
+        story = kind(V3)
         story.korc.region_field = field
         story.holds = _either_child_may_write(story)
         await story.serve()
@@ -154,7 +154,7 @@ def test_an_endpoint_that_an_administrator_has_changed_moves_only_once_that_is_u
 @both_kinds
 def test_a_regional_endpoint_stays_in_the_region_to_which_an_administrator_has_moved_it(kind):
     async def play():
-        story = kind(MAIN)
+        story = kind(V3)
         await story.korc_is_upgraded()
         await story.serve()
         (id_,) = story.keystone.list("Endpoint", {})
@@ -174,7 +174,7 @@ def test_a_regional_endpoint_stays_in_the_region_to_which_an_administrator_has_m
 @pytest.mark.parametrize("region", [REGION, "West"])
 def test_a_move_never_adopts_an_administrators_endpoint_with_the_same_url(kind, region):
     async def play():
-        story = kind(MAIN)
+        story = kind(V3)
         await story.serve()
         theirs = story.keystone.create("Endpoint", {**story.rows("Endpoint")[0], "regionID": region}, SOMEBODY)
         await story.korc_is_upgraded()
@@ -193,7 +193,7 @@ def test_regionless_duplicate_of_cobaltcores_endpoint_child_is_removed_harmlessl
     """An earlier release has made it, or a restore has brought it back."""
 
     async def play():
-        story = Service(MAIN)
+        story = Service(V3)
         await story.korc_is_upgraded()
         await story.serve()
         regional = await story.admin.get(KORC_ENDPOINT, story.plane, story.child_name(story.regional))
@@ -216,7 +216,7 @@ def test_regionless_duplicate_of_cobaltcores_endpoint_child_is_removed_harmlessl
 
 def test_region_child_is_deleted_when_the_catalog_is_removed_from_the_spec():
     async def play():
-        story = Service(MAIN)
+        story = Service(V3)
         await story.korc_is_upgraded()
         await story.serve()
         await story.edit(story.one, catalog=None)
@@ -228,7 +228,7 @@ def test_region_child_is_deleted_when_the_catalog_is_removed_from_the_spec():
 
 def test_deleted_region_import_does_not_fail_working_endpoints():
     async def play():
-        story = Service(MAIN)
+        story = Service(V3)
         await story.korc_is_upgraded()
         await story.serve()
         region = await story.admin.get(KORC_REGION, story.plane, story.child_name("region"))
@@ -244,7 +244,7 @@ def test_deleted_region_import_does_not_fail_working_endpoints():
 @pytest.mark.parametrize("region", ["Elsewhere", None])
 def test_a_resync_reports_an_endpoint_that_has_left_the_region(kind, region):
     async def play():
-        story = kind(MAIN)
+        story = kind(V3)
         await story.korc_is_upgraded()
         await story.serve()
         (id_,) = story.keystone.list("Endpoint", {})
