@@ -212,8 +212,9 @@ def _report_unready_child(order: DatabaseOrder, body: Body, reason: str, state: 
         meta = body["metadata"]
         message = (
             f"No credential from {creds_path(order.role_name)} yet: {message}. See its events for the cause (kubectl"
-            f" -n {meta['namespace']} describe externalsecret {meta['name']}). MariaDB may be down or read-only. If"
-            f" its root password or CA has changed, or if CobaltCore configured it in OpenBao, rerun {ONBOARDING}"
+            f" -n {meta['namespace']} describe externalsecret {meta['name']}), or the External Secrets log. MariaDB may"
+            " be down or read-only. If its root password or CA has changed, or if CobaltCore configured it in OpenBao,"
+            f" rerun {ONBOARDING}"
         )
         if len(order.ref.name) > _LONGEST_NAME and state.child and not state.child.status.refresh_time:
             message = (

@@ -589,8 +589,8 @@
           who: platform
           help: >-
             Run `c5c3-orders doctor` to check the SecretStore and OpenBao, and check the events of the PushSecret named
-            in the message. If they show a 403 error, run `c5c3-orders openbao setup-policies --minimal --url
-            OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file FILE`.
+            in the message, and the External Secrets log. If they show a 403 error, run `c5c3-orders openbao
+            setup-policies --minimal --url OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file FILE`.
           see: how-to/openbao.md#2-set-up-openbao
         DeliveryRefused: &delivery-refused
           meaning: >-
@@ -755,8 +755,8 @@
             credential from OpenBao, or `rotate --now` is revoking the previous credentials.
           who: platform
           help: >-
-            Read the reason and message of `DatabaseReady` first. If the message names an ExternalSecret, check its
-            events: `kubectl -n {plane_namespace} describe externalsecret NAME`
+            Read the reason and message of `DatabaseReady` first. If the message names an ExternalSecret, check the
+            External Secrets log and the object's events: `kubectl -n {plane_namespace} describe externalsecret NAME`
     - conditions: [DatabaseReady]
       reasons:
         DatabaseProvisioned:
@@ -811,8 +811,8 @@
             was issued.
           who: platform
           help: >-
-            Check that External Secrets is running, and check the events of the ExternalSecret named in the message.
-            Then run `c5c3-orders rotate {order}`.
+            Check that External Secrets is running, and check its log and the events of the ExternalSecret named in the
+            message. Then run `c5c3-orders rotate {order}`.
         WaitingForDatabase:
           meaning: mariadb-operator has not reported the schema as Ready yet.
           who: platform
