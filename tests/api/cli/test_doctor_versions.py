@@ -46,7 +46,7 @@ async def test_doctor_reports_which_component_versions_are_supported_unsupported
         f"Kubernetes {kubernetes} (cluster edge-1) is supported": "ok",
         f"cert-manager v1.21.0 (Deployment {namespace}/certs) is supported": "ok",
         f"External Secrets v9.0.0 (Deployment {namespace}/eso) is untested, because it is newer than the supported"
-        " versions (0.16.2 to 2.9)": "warn",
+        " versions (0.16.2 to 3.0)": "warn",
         f"OpenBao 2.6.1 (StatefulSet {namespace}/bao) is older than supported": "warn",
         "unknown versions: K-ORC, mariadb-operator, RabbitMQ topology operator": "warn",
     }

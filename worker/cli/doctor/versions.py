@@ -61,17 +61,17 @@ class SupportedSystem:
         return [ok(AREA, f"{subject} is supported")]
 
 
-KUBERNETES = SupportedSystem("Kubernetes", "1.30", "1.37")
-TEMPORAL = SupportedSystem("Temporal", "1.29.1", "1.32")
+KUBERNETES = SupportedSystem("Kubernetes", "1.30", "1.38")
+TEMPORAL = SupportedSystem("Temporal", "1.29.1", "1.33")
 OPENBAO = SupportedSystem("OpenBao", "2.6.2", "2.7", ("openbao", "openbao-ubi"))
 SYSTEMS = (
     KUBERNETES,
     TEMPORAL,
     SupportedSystem("K-ORC", "2.6", "3.0", (reads.KORC_IMAGE,)),
-    SupportedSystem("External Secrets", "0.16.2", "2.9", ("external-secrets",)),
+    SupportedSystem("External Secrets", "0.16.2", "3.0", ("external-secrets",)),
     OPENBAO,
-    SupportedSystem("cert-manager", "1.21", "1.21", ("cert-manager-controller",)),
-    SupportedSystem("mariadb-operator", "26.6", "26.6", ("mariadb-operator",)),
+    SupportedSystem("cert-manager", "1.21", "1.22", ("cert-manager-controller",)),
+    SupportedSystem("mariadb-operator", "26.6", "26.10", ("mariadb-operator",)),
     SupportedSystem("RabbitMQ topology operator", "1.20", "1.20", ("messaging-topology-operator",)),
 )
 

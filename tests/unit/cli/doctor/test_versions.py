@@ -34,6 +34,24 @@ def test_doctor_compares_versions_numerically_with_the_supported_range(
     assert ("2.6.2 to 2.7" in check.text) == (words == "is newer")
 
 
+@pytest.mark.parametrize(
+    ("name", "version"),
+    [
+        ("Kubernetes", "v1.38.0"),
+        ("Temporal", "1.33.0"),
+        ("External Secrets", "v2.15.0"),
+        ("External Secrets", "v3.0.0"),
+        ("OpenBao", "2.7.4"),
+        ("cert-manager", "v1.22.0"),
+        ("mariadb-operator", "26.10.2"),
+        ("RabbitMQ topology operator", "1.20.6"),
+    ],
+)
+def test_recent_release_gets_no_warning(name: str, version: str) -> None:
+    (system,) = [each for each in versions.SYSTEMS if each.name == name]
+    assert [check.state for check in system.checks(version, "server")] == [CheckState.OK]
+
+
 @pytest.mark.parametrize("system", versions.SYSTEMS, ids=lambda system: system.name)
 def test_newer_version_is_untested_and_gets_no_advice_to_downgrade(system: versions.SupportedSystem) -> None:
     (check,) = system.checks("99.0.0", "server")
