@@ -183,6 +183,7 @@ async def assigned(place: Place, user: str) -> int:
         return len(await keystone.assignments(user=user))
 
 
+@pytest.mark.korc_2_6("K-ORC 3 reports a failed list as an error")
 async def test_standin_leaves_a_role_granted_if_its_assignment_is_deleted_while_keystone_is_down(place: Place) -> None:
     await scenery(place, place.namespace)
     seen = await place.wait(f"roleassignments.{KORC}", "ra", "Available")
@@ -211,6 +212,7 @@ async def test_standin_retries_a_grant_after_a_refused_connection(place: Place) 
     assert await assigned(place, seen["status"]["resource"]["userID"]) == 2
 
 
+@pytest.mark.korc_2_6("it stops the simulator, and needs the other controllers meanwhile")
 async def test_an_assignment_without_a_status_is_found_by_its_references(place: Place) -> None:
     """Its restored finalizer stays, because another field manager set it."""
     await scenery(place, place.namespace)
@@ -237,6 +239,7 @@ async def test_an_assignment_without_a_status_is_found_by_its_references(place: 
     await place.gone(f"roleassignments.{KORC}", "ra")
 
 
+@pytest.mark.korc_2_6("it stops the simulator, and needs the other controllers meanwhile")
 async def test_deletion_guards_survive_a_restart_of_the_controller(place: Place) -> None:
     """A user in use is deleted while the controller is down. After the restart it must still count as used."""
     await scenery(place, place.namespace)

@@ -1,7 +1,8 @@
 """The three operators that act on the children of orders: K-ORC, cert-manager and External Secrets.
 
 Each is the real program under a user of its own. K-ORC has exactly the rights its module ships; the other two publish
-theirs only as Helm templates and are cluster-admin here. A K-ORC from C5C3_STACK_KORC has all rights too.
+theirs only as Helm templates and are cluster-admin here. So is a K-ORC from C5C3_STACK_KORC, unless its ClusterRole is
+among its CRDs.
 """
 
 from deploy.local import kube
@@ -58,8 +59,8 @@ class Korc(Operator):
         return Process((program, *flags), {**plain.env, "HTTP_PROXY": standins.proxy(stack)})
 
     async def configure(self, stack: Stack) -> None:
-        if given_korc(stack):
-            await kube.grant(stack, "management", self.name, role="korc", rules=_ALL_RIGHTS)
+        if given := given_korc(stack):
+            await kube.grant(stack, "management", self.name, role="korc", rules=given.rules or _ALL_RIGHTS)
             return
         source = await programs.module_folder(stack.home, "operators", programs.KORC)
         (role,) = load(source / "config" / "rbac" / "role.yaml")

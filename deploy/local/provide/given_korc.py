@@ -23,6 +23,8 @@ class GivenKorc:
     program: Path
     crds_path: Path
     crds: tuple[dict[str, Any], ...]
+    rules: list[dict[str, Any]] | None
+    """The rules of its ClusterRole, if that is among the CRDs, as in K-ORC's install.yaml."""
 
     @property
     def has_role_assignment(self) -> bool:
@@ -62,12 +64,12 @@ def _checked(program: str | None, crds: str | None) -> GivenKorc:
     if not (file.is_file() and os.access(file, os.X_OK)):
         raise PartError(f"C5C3_STACK_KORC={program} is not an executable file: set it to K-ORC's `manager` binary")
     crds_path = Path(crds).expanduser().absolute()
-    return GivenKorc(file, crds_path, _crds_in(crds_path))
+    return GivenKorc(file, crds_path, *_read_manifests(crds_path))
 
 
 @functools.cache
-def _crds_in(path: Path) -> tuple[dict[str, Any], ...]:
-    """Returns K-ORC's CRDs in a file or a folder. Other objects are ignored."""
+def _read_manifests(path: Path) -> tuple[tuple[dict[str, Any], ...], list[dict[str, Any]] | None]:
+    """Returns K-ORC's CRDs and the rules of its manager, from a file or a folder. Other objects are ignored."""
     files = sorted(path.glob("*.yaml")) if path.is_dir() else [path]
     loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     try:
@@ -79,7 +81,11 @@ def _crds_in(path: Path) -> tuple[dict[str, Any], ...]:
         raise PartError(
             f"C5C3_STACK_KORC_CRDS={path} contains no K-ORC CRDs: set it to K-ORC's install.yaml or config/crd/bases"
         )
-    return crds
+    for document in objects:
+        match document:
+            case {"kind": "ClusterRole", "metadata": {"name": "orc-manager-role"}, "rules": list(rules)}:
+                return crds, rules
+    return crds, None
 
 
 def _is_korcs_crd(document: object) -> bool:

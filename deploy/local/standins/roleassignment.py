@@ -1,6 +1,6 @@
 """Stand-in for K-ORC's RoleAssignment, a kind that came after the K-ORC that is served here, over the real Keystone.
 
-It does what K-ORC's main branch does (`internal/controllers`), its mistakes included:
+It does what K-ORC's commit c22784ca does (`internal/controllers`), its mistakes included:
 
 - A failed list counts as an empty one, also after a gateway's 404. An assignment that was made may be given up, and one
   that was to be removed may stay.
@@ -9,9 +9,9 @@ It does what K-ORC's main branch does (`internal/controllers`), its mistakes inc
 - Only the login's Secret and the references of `spec.resource` are guarded against deletion. The references get the
   finalizer before a grant is created, and not when it is adopted. An import's role, actor and scope can go at any time.
 
-It differs from K-ORC's commit c22784ca in these points:
+It differs from that commit in these points:
 
-- It retries a grant after a transport error, as the changelog of v3.0-pre1 describes. That commit gives up.
+- It retries a grant after a transport error, as v3.0.0-pre2 does. That commit gives up.
 - It ignores `spec.resyncPeriod`, and writes no `status.lastSyncTime`.
 - A Secret wakes its assignments only when it gets new data. In K-ORC, every event of the Secret does.
 - An Available dependency also wakes them when its id changes.

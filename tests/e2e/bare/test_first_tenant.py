@@ -255,6 +255,7 @@ async def without_role_assignments(stage):
         await stack.start_part(here, "standin-roleassignment")
 
 
+@pytest.mark.korc_2_6("K-ORC 3 does not run without the RoleAssignment CRD")
 async def test_readmes_trial_names_a_korc_without_roles_and_works_twice_with_a_newer_one(person, tmp_path):
     stage, readme = person.stage, ROOT / "README.md"
     *_, connect, order = blocks(readme, "sh")

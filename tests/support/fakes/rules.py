@@ -13,17 +13,19 @@ MADE_ANEW = "a managed resource that vanished loses its id, and is then made ane
 EMPTY_LIST = "a list that fails reads as an empty one"
 UNREAD_IS_MISSING = "a credential that cannot be read counts as not found"
 READ_AFTER_LIST = "a resource that a list has found is read by its id before it is used"
+FINALIZER_RETURNS = "an object that has lost its finalizer is reconciled even if it is up to date"
 TERMINAL_IS_UNAVAILABLE = "after a terminal error, a resource that was not read is unavailable instead of unknown"
 
 FOLLOWED_BY = {
     **dict.fromkeys((BROKEN_ENDS, EMPTY_LIST, UNREAD_IS_MISSING), (V2_6,)),
-    **dict.fromkeys((MADE_ANEW, READ_AFTER_LIST, TERMINAL_IS_UNAVAILABLE), (V3,)),
+    **dict.fromkeys((MADE_ANEW, READ_AFTER_LIST, FINALIZER_RETURNS, TERMINAL_IS_UNAVAILABLE), (V3,)),
 }
 """The versions of K-ORC that follow a rule, where not all do."""
 
 RULES = {
     "K-ORC internal/controllers/generic/reconciler/controller.go": (
         "nothing is looked at whose Progressing is False for its generation",
+        FINALIZER_RETURNS,
         "the id is written by one request, and the conditions and the resource by a second",
         "after a write to Keystone it reports the resource as it was before, and then reads it again",
         "the pause after a failure doubles from 5 ms to 1,000 s, and an event ends it",

@@ -37,6 +37,13 @@ def test_given_korc_replaces_the_pinned_one_and_the_stand_in_only_fills_its_gap(
     assert Korc().process(here).argv[0] == sys.executable
 
 
+@pytest.mark.parametrize("name", ["orc-manager-role", "orc-metrics-reader"])
+def test_given_korc_gets_the_rules_of_its_managers_role(manifest, name):
+    role = {"kind": "ClusterRole", "metadata": {"name": name}, "rules": [{"verbs": ["get"]}]}
+    manifest.write_text(yaml.safe_dump_all([crd("User", "given"), role]))
+    assert given_korc().rules == (role["rules"] if name == "orc-manager-role" else None)
+
+
 async def test_instance_keeps_its_korc_without_the_settings_until_it_is_forgotten(manifest, tmp_path, monkeypatch):
     manifest.write_text(yaml.safe_dump(crd("RoleAssignment", "given")))
     program = tmp_path / "manager"

@@ -64,7 +64,7 @@ def test_foreign_endpoint_that_is_added_after_the_last_search_stays() -> None:
 @pytest.mark.xfail(
     strict=True,
     raises=Limit,
-    reason="K-ORC 3 recreates a user or service after a manual deletion or a 404 from a gateway",
+    reason="K-ORC 3 recreates a user or service after a manual deletion",
 )
 def test_user_that_korc_3_has_made_again_ends_with_its_order() -> None:
     lines = """
