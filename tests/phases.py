@@ -75,18 +75,42 @@ def _files(folder: str, *names: str) -> tuple[str, ...]:
 
 
 _LONG_STORIES = (
-    *_files("unit/stories", "year", "edited_references", "retired_roles", "forged_siblings", "after_restore"),
-    *_files("unit/stories", "secret_metadata", "delivered_secret"),
-    "unit/stories/test_ownership.py::test_order_is_served_when_no_fault_is_injected",
-    "unit/stories/test_ownership.py::test_more_random_stories_keep_the_invariants",
+    *_files("unit/stories", "ownership", "year", "retired_roles", "dropped_ids", "confirmed_deletions"),
+    *_files("unit/kinds/keystoneservice", "credential_type"),
+    "unit/stories",
+    *_files("unit/kinds/keystoneapplicationcredential", "restrictions", "rejected_passwords"),
     "unit/kinds/keystoneapplicationcredential/test_generations.py::test_more_random_events",
+    *_files("unit/kinds/controlplane", "edits"),
+    *_files("unit/kinds/credentialrotation", "stories"),
+    *_files("unit/kinds/keystonecatalogentry", "regions"),
+    *_files("unit/kinds/keystoneproject", "sharing", "existing_projects", "retained_projects"),
+    *_files("unit/kinds/keystoneroleassignment", "missing_references", "grants", "groups"),
+    *_files("unit/kinds/mariadbdatabase", "replicas", "stories", "revocation", "untrusted"),
+    *_files("unit/kinds/rabbitmqvhost", "stories", "untrusted"),
+    "unit/cli/test_audit_failures.py",
 )
+_QUICK_STORIES = (
+    "unit/stories/test_ownership.py::test_a_few_random_stories_keep_the_invariants",
+    *_files("unit/stories", "requests", "leaks", "characters", "rivals", "restored", "stores"),
+)
+_SLOW_LIMITS = (
+    *_files("unit/activities/clients", "limits", "key_material"),
+    *_files("unit/watcher", "capacity", "program"),
+    "unit/cli/test_closed_pipe.py",
+)
+"""These tests parse megabytes, or start many processes."""
 _PACKAGING = (
     *_files("unit/deploy", "render", "packages", "wheel", "standalone", "values", "people", "alerts", "migration"),
     "unit/cli/manifests/test_printed_manifests.py::test_install_prints_the_charts_definitions_rights_and_policies",
     "unit/docs/test_pages.py::test_sphinx_build_has_no_warning",
 )
-_TOOLS = ("unit/stack", "unit/test_proof.py", "unit/deploy/test_openbao_bootstrap.py", "unit/cli/test_file_sizes.py")
+_TOOLS = (
+    "unit/stack",
+    "unit/test_proof.py",
+    "unit/test_run.py",
+    "unit/deploy/test_openbao_bootstrap.py",
+    "unit/cli/test_file_sizes.py",
+)
 _ONE_OUTAGE_OF_EACH_SYSTEM = (
     "e2e/outages/test_keystone.py",
     "e2e/outages/test_broker.py",
@@ -134,7 +158,7 @@ CHECK = (
 QUICK = (
     Phase(
         "unit",
-        ("unit/activities", "unit/stories", "unit/kinds", "unit"),
+        (*_QUICK_STORIES, "unit/activities", "unit/kinds", "unit"),
         processes=3,  # one more than the cores, because some tests wait for servers and timeouts
         without=("prove",),
         clusters=False,
@@ -150,10 +174,12 @@ QUICK = (
     ),
     Phase("every-kind", ("e2e/test_every_kind.py",), without=("prove",)),
 )
+ONE_KIND = Phase("kind", ("unit/kinds",), 2, without=("prove",), clusters=False, splits_files=True, borrows=True)
+"""`make test KIND=…` narrows this phase to the kind's folder, and so also runs the kind's long stories."""
 REST = (
     Phase(
         "no-cluster",
-        (*_LONG_STORIES, "temporal/workflows", "temporal/replay", "temporal", *_PACKAGING, *_TOOLS),
+        (*_LONG_STORIES, "temporal/workflows", "temporal/replay", "temporal", *_PACKAGING, *_TOOLS, *_SLOW_LIMITS),
         processes=3,
         without=("prove",),
         clusters=False,
@@ -280,5 +306,5 @@ PROVE = (
 )
 
 TIERS = {"check": CHECK, "quick": QUICK, "rest": REST, "all": (*QUICK, *REST), "prove": PROVE}
-PHASES = {phase.name: phase for phases in TIERS.values() for phase in phases}
+PHASES = {phase.name: phase for phases in (*TIERS.values(), [ONE_KIND]) for phase in phases}
 _OWNERS = [phase for phase in PHASES.values() if not phase.borrows]

@@ -129,8 +129,8 @@ def describe_unproven(name: str, proof: Proof) -> list[str]:
 
 
 def phases_of_kind(kind: str) -> list[Phase]:
-    """Returns the quick phases without a cluster, restricted to the kind's folders."""
-    folders = {"unit": f"unit/kinds/{kind}", "steps": f"api/steps/{kind}"}
+    """Returns the phases without a cluster, restricted to the kind's folders."""
+    folders = {"kind": f"unit/kinds/{kind}", "steps": f"api/steps/{kind}"}
     return [
         replace(PHASES[name], paths=(folder,), processes=2, splits_files=True)
         for name, folder in folders.items()
@@ -145,7 +145,7 @@ def main() -> int:
     parser.add_argument("--keep-going", action="store_true", help="run every test, however many fail")
     parser.add_argument("--again", action="store_true", help="forget what these phases of `make prove` have proven")
     kinds = sorted(file.parent.name for file in ROOT.glob("activities/kinds/*/kind.py"))
-    parser.add_argument("--kind", type=str.lower, choices=kinds, help="run only the quick tests of this kind")
+    parser.add_argument("--kind", type=str.lower, choices=kinds, help="run only this kind's tests that need no server")
     given = parser.parse_args()
     if given.kind and (given.tier != "quick" or given.phases):
         parser.error("KIND works only with `make test`, and without PHASES")

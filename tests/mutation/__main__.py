@@ -14,9 +14,14 @@ from tests.mutation.mutants import Mutant, find
 from tests.mutation.runner import Results, Runner
 
 _STEPS = (f"activities/{layer}" for layer in ("api", "delivery", "engine", "keystone", "lockout"))
+_TOO_LONG = (
+    "--ignore=tests/unit/stories/test_year.py",
+    "--deselect=tests/unit/stories/test_ownership.py::test_more_random_stories_keep_the_invariants",
+    "--deselect=tests/unit/kinds/keystoneapplicationcredential/test_generations.py::test_more_random_events",
+)
 UNIT_TESTS = ("workflows", *_STEPS, "kinds", "stories")
 SUITES = (
-    ("--phase=unit", *(f"tests/unit/{path}" for path in UNIT_TESTS)),
+    ("-m", "not prove", *_TOO_LONG, *(f"tests/unit/{path}" for path in UNIT_TESTS)),
     ("--phase=steps", "--in-memory", "tests/api/steps"),
 )
 OPTIONS = ("-qq", "--timeout=0", "--tb=native", "--assert=plain", "--capture=sys", "-p", "no:cacheprovider")

@@ -52,6 +52,12 @@ def test_every_path_of_a_phase_exists():
             assert not name or f"def {name}(" in (ROOT / "tests" / file).read_text(), path
 
 
+def test_one_kind_runs_the_long_stories_that_make_test_leaves_out():
+    test = "unit/kinds/mariadbdatabase/test_stories.py::test_any"
+    assert [phase.name for phase in phases_of(test)] == ["no-cluster"]
+    assert any(PHASES[phase.name].has(test, ()) for phase in run.phases_of_kind("mariadbdatabase"))
+
+
 def test_the_page_on_testing_lists_the_phases_in_their_order():
     section = (ROOT / "docs" / "testing.md").read_text().partition("## Phases")[2].partition("\n#")[0]
     _, _, *listed = (name.strip("`") for *_, name, _ in rows(section))

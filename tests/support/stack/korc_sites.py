@@ -26,6 +26,7 @@ from deploy.local.parts import keystone, planes
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.fakes.keystone import ADMIN_PASSWORD, DOMAIN, SOMEBODY, Refused
 from tests.support.fakes.korc import INSTALLED, FakeKorc
+from tests.support.fakes.rules import V3
 from tests.support.stack.gateway import gateway_before_keystone
 from tests.support.stack.stage import SLACK, Stage, condition, unique
 from tests.support.stack.watching import connected, recording
@@ -309,6 +310,8 @@ class RealSite(Site):
 @asynccontextmanager
 async def fake_site(stem: str, version: str) -> AsyncIterator[FakeSite]:
     server = FakeApiServer()
+    if version == V3:
+        server.lacks.clear()
     async with recording(server, _KINDS.values(), stem) as events:
         yield FakeSite(server, stem, events, version)
 

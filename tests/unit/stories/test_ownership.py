@@ -5,6 +5,7 @@ The seeds count up from zero, and none is skipped. `make explore` tries fresh on
 """
 
 import os
+import re
 import subprocess
 import sys
 
@@ -16,8 +17,9 @@ from tests.support.fakes.rules import VERSIONS
 from tests.support.stories.known import KINDS, KNOWN, play_seed, undisturbed
 from tests.support.stories.story import Story
 
-QUICK = 1
-"""The number of random stories of each kind in `make test`."""
+_CHEAPEST = "Projects|Databases|Services|Tenants|Groups|Vhosts|Entries|VhostTwins|(Intruded|Restarted)Databases"
+QUICK = [kind for kind in KINDS if re.fullmatch(_CHEAPEST, kind.__name__)]
+"""The kinds whose first random story runs in `make test`: the cheapest of each family."""
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -33,12 +35,14 @@ def test_scenario_that_once_exposed_a_bug_keeps_the_invariants(name: str) -> Non
     clock.run(kind(korc).play([line.strip() for line in lines.splitlines()]))
 
 
-@pytest.mark.parametrize(("kind", "seed"), [(kind, seed) for kind in KINDS for seed in range(QUICK)])
+@pytest.mark.parametrize(("kind", "seed"), [(kind, 0) for kind in QUICK])
 def test_a_few_random_stories_keep_the_invariants(kind, seed):
     play_seed(kind, seed)
 
 
-@pytest.mark.parametrize(("kind", "seed"), [(kind, seed) for kind in KINDS for seed in range(QUICK, KINDS[kind])])
+@pytest.mark.parametrize(
+    ("kind", "seed"), [(kind, seed) for kind in KINDS for seed in range(kind in QUICK, KINDS[kind])]
+)
 def test_more_random_stories_keep_the_invariants(kind, seed):
     play_seed(kind, seed)
 
