@@ -73,7 +73,7 @@ RULES = {
     "K-ORC internal/controllers/generic/status/conditions.go": (TERMINAL_IS_UNAVAILABLE,),
     "K-ORC internal/osclients/identity.go": (EMPTY_LIST,),
     "K-ORC internal/util/errors/errors.go": (
-        "a refused new login during a write ends the retries",
+        "a rejected reauthentication during a write ends the retries",
         "409 ends the retries; 400, 403 and a refused first login never do",
         BROKEN_ENDS,
     ),
