@@ -153,15 +153,20 @@ def _retry_creation(child: Child, children: ChildManifests, lockout: Lockout, ob
 
     Only the response may have been lost, so the lockout must not assume that the resource is missing.
     """
-    if not korc.stopped_on_transient_error(child):
+    has_stopped = korc.stopped_on_transient_error(child)
+    if (
+        child.kind == KORC_ENDPOINT
+        and not adoption.declares_disabled(child)
+        and (has_stopped or korc.is_retrying(child))
+    ):
+        # Disable the Endpoint instead. The spec change makes K-ORC retry, and the endpoint never appears in the
+        # catalog.
+        return (_disable(child, StateBeforeLockout.ENABLED, lockout.requested.isoformat(), children, None),)
+    if not has_stopped:
         return ()
     if child.kind in adoption.BY_NAME and not adoption.can_adopt_only_own(child):
         # Do not retry, because K-ORC could adopt someone else's user or project with this name.
         return ()
-    if child.kind == KORC_ENDPOINT and not adoption.declares_disabled(child):
-        # Disable the Endpoint instead. The spec change makes K-ORC retry, and the endpoint never appears in the
-        # catalog.
-        return (_disable(child, StateBeforeLockout.ENABLED, lockout.requested.isoformat(), children, None),)
     return retry_terminal_error(child, observed).writes
 
 

@@ -30,6 +30,7 @@ async def report_the_other_import_as_missing(order, kind):
 
 
 @pytest.mark.parametrize("kind", ["Role", "Group"])
+@pytest.mark.korc_2_6("it stops only the simulator, and repeats its reaction to a failed list")
 async def test_role_is_revoked_although_its_import_is_deleted_during_the_search(real_stack, tenants, kind):
     tenant = tenants()
     order, suffix = tenant.for_group(), kind.lower()

@@ -174,6 +174,12 @@ def test_lockout_retries_a_creation_only_if_korc_cannot_adopt() -> None:
     assert writes(progress(unreported(locked_out(ENDPOINT), LATCHED))) == [(WriteOperation.UNLATCH, "endpoint")]
 
 
+def test_lockout_disables_an_endpoint_whose_creation_korc_is_retrying() -> None:
+    retrying = ({"type": "Progressing", "status": "True", "reason": "TransientError", "message": "EOF"},)
+    assert writes(progress(unreported(ENDPOINT, retrying))) == [(WriteOperation.PATCH, "endpoint")]
+    assert not progress(unreported(locked_out(ENDPOINT), retrying)).writes
+
+
 def test_lockout_records_that_an_administrator_has_disabled_the_user() -> None:
     (probe,) = created(progress(USER))
     disabled = reporting(found(USER, enabled=False), LATCHED)
