@@ -21,16 +21,15 @@ def remember_option(ctx: click.Context, option: click.Parameter, value: object) 
     """Records --kubeconfig or --context. It is the callback of these options."""
     # The next c5c3-orders command reads C5C3_KUBECONFIG too, but kubectl does not.
     is_inherited = ctx.get_parameter_source(str(option.name)) is ParameterSource.ENVIRONMENT
-    if value:
-        for program in ("kubectl",) if is_inherited else (_CLI, "kubectl"):
-            _recorded[program][option.opts[0]] = value
-            ctx.call_on_close(_recorded[program].clear)
+    for program, options in _recorded.items():
+        options[option.opts[0]] = None if is_inherited and program == _CLI else value
+        ctx.call_on_close(options.clear)
     return value
 
 
 def cluster_options(program: str = "kubectl") -> list[str]:
     """Returns the options with which the program uses the cluster of the running command."""
-    return [f"{name}={value}" for name, value in _recorded[program].items()]
+    return [f"{name}={value}" for name, value in _recorded[program].items() if value]
 
 
 def cli() -> str:

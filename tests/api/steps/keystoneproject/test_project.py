@@ -14,6 +14,7 @@ from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, Kind
 from activities.api.naming import ownership_labels
 from activities.api.order import OrderRef
 from activities.api.payloads import TRANSPORT_RETRY_FAILED
+from activities.api.response_bodies import simplify_bodies
 from activities.api.verdict import Outcome, Verdict
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Object
@@ -228,7 +229,7 @@ async def test_keystone_errors_get_no_specific_reason_on_a_managed_plane(world: 
         await world.korc.projects.transient(world.probe_of(ref), text)
         found = await verdict(world, ref)
         assert found.reason == reasons.PROBING
-        assert text in found.message
+        assert simplify_bodies(text) in found.message
     await world.korc.projects.absent(world.probe_of(ref))
     await provision(world, ref)
     await world.korc.projects.transient(world.project_of(ref), words.UNAUTHORIZED)
@@ -251,7 +252,7 @@ async def test_keystone_errors_get_specific_reasons_on_an_external_plane(world: 
     await world.korc.projects.transient(world.probe_of(ref), text)
     found = await verdict(world, ref)
     assert (found.reason, found.requeue_after) == (reason, 10)
-    assert f"https://keystone.example.org/v3: {text}" in found.message
+    assert f"https://keystone.example.org/v3: {simplify_bodies(text)}" in found.message
     await world.korc.projects.absent(world.probe_of(ref))
     await provision(world, ref)
     await world.korc.projects.transient(world.project_of(ref), text)
