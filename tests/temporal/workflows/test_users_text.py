@@ -1,8 +1,7 @@
 """The Temporal UI renders details and summaries as Markdown. Text from an order must stay text there."""
 
-import re
-
 import pytest
+from markdown_it import MarkdownIt
 
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
@@ -26,4 +25,5 @@ async def test_markdown_in_a_message_renders_as_plain_text(serve: Serve, name: s
     assert [line for line in details.splitlines() if line.startswith("#")] == [details.splitlines()[0]]
     assert "Renew" in details
     for text in (details, *summaries):
-        assert "Renew" not in re.sub(r"`[^`\n]*`", "", text)
+        tokens = [token for block in MarkdownIt().parse(text) for token in block.children or ()]
+        assert [token.content for token in tokens if "Renew" in token.content and token.type != "code_inline"] == []

@@ -31,7 +31,7 @@ def python(tmp_path):
     program = tmp_path / "python" / "bin" / "python3"
     program.parent.mkdir()
     shutil.copy(sys.executable, program)
-    assert "No module named 'ensurepip'" in run(program, "-c", "import ensurepip").stderr
+    assert "ModuleNotFoundError: Standard library module 'ensurepip'" in run(program, "-c", "import ensurepip").stderr
     return program
 
 
