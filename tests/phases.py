@@ -190,7 +190,7 @@ REST = (
     Phase(
         "life-cycles",
         ("e2e/vhosts", "e2e/lifecycle"),
-        processes=4,
+        processes=6,  # most of these tests wait for revocations and for the broker
         without=("prove", "alone"),
         repeats=True,
         shares_stack=True,

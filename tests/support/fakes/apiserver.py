@@ -11,6 +11,7 @@ import uuid
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import AsyncGenerator, Mapping
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import lru_cache, reduce
 from operator import itemgetter
@@ -39,12 +40,21 @@ def plural_of(kind: Kind) -> str:
     return f"{kind.plural}.{kind.group}" if kind.group == "rabbitmq.com" else kind.plural
 
 
+@dataclass
+class Reads:
+    """What a client has read: single objects, and the plural, namespace and query of each list."""
+
+    places: set[Place] = field(default_factory=set)
+    lists: list[tuple[str, str | None, Mapping[str, str]]] = field(default_factory=list)
+
+
 class FakeApiServer(Cluster):
     """An initially empty API server.
 
-    objects  the stored objects, by place
-    version  grows with every change
-    lacks    the kinds that it does not serve; at first Region, like the real servers of the tests
+    objects    the stored objects, by place
+    version    grows with every change
+    lacks      the kinds that it does not serve; at first Region, like the real servers of the tests
+    recording  collects the reads while it is set
     """
 
     def __init__(self, name: str = "") -> None:
@@ -54,6 +64,7 @@ class FakeApiServer(Cluster):
         self._events: defaultdict[str, list[tuple[int, str, Place, Object]]] = defaultdict(list)
         self._kind_moved: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
         self.version = 100
+        self.recording: Reads | None = None
         self.lacks: set[Kind] = {KORC_REGION}
         self._deleted_namespaces: set[str] = set()
         self._moved = asyncio.Event()
@@ -85,6 +96,9 @@ class FakeApiServer(Cluster):
         manager = query.get("fieldManager", "somebody")
         if name is None and method in ("GET", "DELETE"):
             found = self._select(kind, namespace, query)
+            if self.recording:
+                self.recording.places.update(place for place, _ in found)
+                self.recording.lists.append((plural_of(kind), namespace, query))
             if method == "GET":
                 partial = "PartialObjectMetadata" in accept
                 items = [_partial(live) if partial else live for _, live in found]
@@ -94,6 +108,8 @@ class FakeApiServer(Cluster):
             return {"kind": "Status"}
         place = (plural_of(kind), namespace or "", name or _named(body))
         live = self.objects.get(place)
+        if self.recording:
+            self.recording.places.add(place)
         if method not in ("GET", "DELETE") and self._is_in_deleted_namespace(place):
             raise ClusterError(f"{method} {'/'.join(place)}", 404, "NotFound", f'namespaces "{namespace}" not found')
         if method == "POST":
@@ -158,6 +174,15 @@ class FakeApiServer(Cluster):
                     await moved.wait()
             except TimeoutError:
                 return
+
+    def has_changed(self, reads: Reads, since: int) -> bool:
+        """True if one of the reads would have another result than at that version."""
+        for plural, events in self._events.items():
+            for _, _, place, live in events[bisect_right(events, since, key=itemgetter(0)) :]:
+                queries = (query for kind, space, query in reads.lists if kind == plural and space in (None, place[1]))
+                if place in reads.places or any(_selected(live, query) for query in queries):
+                    return True
+        return False
 
     # -- storage -------------------------------------------------------------------------------------------------
 

@@ -22,7 +22,7 @@ from activities.api.order import OrderRef
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
 from activities.keystone.adoption import INTERIM
-from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.fakes.apiserver import FakeApiServer, Reads
 from tests.support.fakes.keystone import INSTALLATION, SOMEBODY, Resource
 from tests.support.kinds import KINDS
 from tests.support.registry import REGISTRY
@@ -97,6 +97,7 @@ class Story:
         self._rehearses = False
         self._remade: set[str] = set()
         self._seen: dict[OrderRef, int] = {}
+        self._reads: dict[OrderRef, Reads] = {}
         self._saved: list[tuple[Kind, Object]] = []
 
     @classmethod
@@ -385,21 +386,31 @@ class Story:
             self._note_lost_ids()
             for ref in self.all_refs():
                 live = await self.world.find(ref)
-                if live is None or (self._seen.get(ref) == self.admin.version and self.is_resting(ref, live)):
+                if live is None or (self.is_resting(ref, live) and not self._has_event(ref)):
                     continue
                 deleting = "deletionTimestamp" in live["metadata"]
                 if deleting and REGISTRY[ref.kind].finalizer not in live["metadata"]["finalizers"]:
                     continue  # it has no run any more
                 if deleting and PAUSED in (live["metadata"].get("annotations") or {}):
                     continue  # its workflow removes nothing until it resumes
+                self._reads[ref] = self.admin.recording = Reads()
                 with suppress(ApplicationError):
                     await (self.world.torn_down(ref) if deleting else self.world.reconcile(ref, raising=False))
-                self._seen[ref] = self.admin.version
+                self._seen[ref], self.admin.recording = self.admin.version, None
             self.admin.collect()
             await self.holds()
             self.revocations.holds()
             self.resyncs.holds()
             await asyncio.sleep(seconds)
+
+    def _has_event(self, ref: OrderRef) -> bool:
+        """True if something has changed that the order's last reconciliation depends on."""
+        if ref not in self._seen:
+            return True
+        # Only these orders depend on nothing but the fake server's objects.
+        if ref.kind.startswith("Keystone") and not ref.cluster and not isinstance(self.admin, RealServer):
+            return self.admin.has_changed(self._reads[ref], self._seen[ref])
+        return self._seen[ref] != self.admin.version
 
     def signal(self, ref: OrderRef) -> None:
         """Makes the next turn reconcile this order."""
