@@ -207,7 +207,7 @@ async def test_keystoneservice_works_with_only_a_catalog_or_only_an_account(regi
     assert catalogued["status"]["catalog"] == {"serviceID": row["id"], "endpoints": []}
     assert "account" not in catalogued["status"]
     assert condition(catalogued, "AccountReady")["reason"] == "AccountNotDeclared"
-    assert await bare.children() == {"Service/service"}
+    assert await bare.children() == catalog_children()
     assert condition(logging_in, "CatalogReady")["reason"] == "CatalogNotDeclared"
     (user,) = await alone.user_rows()
     assert logging_in["status"]["account"]["userID"] == user["id"]

@@ -28,7 +28,7 @@ KORC = "openstack.k-orc.cloud"
 SECRETS, LEASES = "secrets", "leases.coordination.k8s.io"
 PUSHES, FETCHES = "pushsecrets.external-secrets.io", "externalsecrets.external-secrets.io"
 HAS_REGIONS = korc_version() == V3
-"""True if the stack's K-ORC puts endpoints into their region. An order with endpoints then imports that Region."""
+"""True if the stack's K-ORC puts endpoints into their region. A catalog block then imports that Region."""
 _REGION = ("Region",) if HAS_REGIONS else ()
 BESIDE_THE_PLANE = ("RoleAssignment", "Role", "Endpoint", "Service", "User", "Project", "Domain", *_REGION)
 RESOURCES = {kind: f"{kind.lower()}s.{KORC}" for kind in BESIDE_THE_PLANE} | {
