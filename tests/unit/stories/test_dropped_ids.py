@@ -16,6 +16,7 @@ from tests.support.stories.sample_orders import service, user
 from tests.support.stories.story import Story, ready
 from tests.support.stories.tenants import story_test
 
+AT_ONCE = "is deleted as the 404s begin"
 ENDINGS = ("stays", "is deleted during the 404s")
 
 
@@ -44,10 +45,11 @@ def managed_children(story):
 
 
 async def ends_without_leftovers(story, ref, before, ending):
-    await story.turns(5, 2)
+    if ending != AT_ONCE:
+        await story.turns(5, 2)
     if ending != "stays":
         await story.world.delete(ref)
-        await story.turns(3, 2)
+        await story.turns(4, 2)
     story.keystone.stops_after = None
     await story.keystone_answers()
     if ending == "stays":
@@ -66,7 +68,7 @@ async def ends_without_leftovers(story, ref, before, ending):
 
 
 @pytest.mark.parametrize("korc", VERSIONS)
-@pytest.mark.parametrize("ending", ENDINGS)
+@pytest.mark.parametrize("ending", [*ENDINGS, AT_ONCE])
 @pytest.mark.parametrize(("place", "kind"), [(user, "User"), (service, "User"), (service, "Service")])
 @story_test
 async def test_404s_that_begin_before_the_rename_create_no_second_resource(story, place, kind, ending, korc):

@@ -357,6 +357,7 @@ async def test_unreadable_credential_whose_id_is_lost_is_replaced_or_released(st
         assert await story.world.find(ref) is None
     else:
         await story.works_at(ref, 3)
+        assert child["metadata"]["name"] in await story.messages(ref)
 
 
 @story_test
