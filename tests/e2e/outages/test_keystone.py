@@ -14,7 +14,6 @@ import pytest_asyncio
 
 from deploy.local.authority import LOCAL_NAMES, authority, issue
 from tests.support.stack.entries import endpoints
-from tests.support.stack.korc_version import assignment_controller
 from tests.support.stack.scenarios import Scenario, side_by_side
 from tests.support.stack.services import SERVICE_TYPE, Service, account, catalog, full_service
 from tests.support.stack.stage import FINALIZER, Object, Order, Plane, Stage, condition, unique, until
@@ -33,6 +32,7 @@ BACK = "Keystone and the worker are back"
 
 
 @pytest.mark.row("S24", "S29", "U09", "U25", "R11", "AC19", "AC25", "CE12", "CE14", "P09")
+@pytest.mark.korc_2_6("it stops only the simulator, and waits until K-ORC gives up after a broken connection")
 async def test_orders_report_an_outage_of_keystone_and_recover(
     real_stack, register, tenants, entries, place, own_plane, tmp_path
 ):
@@ -43,7 +43,7 @@ async def test_orders_report_an_outage_of_keystone_and_recover(
         a_role_withdrawn_during_an_outage_is_revoked_afterwards(register),
         deletion_waits_for_keystone_only_while_the_plane_exists(real_stack, place, own_plane),
     ) as reach:
-        async with real_stack.without(assignment_controller()):
+        async with real_stack.without("standin-roleassignment"):
             await reach(ASSIGNMENTS_STOPPED)
             await real_stack.kill("keystone")
         async with AsyncExitStack() as worker_stopped:
