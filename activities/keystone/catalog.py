@@ -51,10 +51,11 @@ def decide_endpoint(
     """Returns the endpoint's state and next writes. `decide_child` describes `dependencies`."""
     live = observed.get(desired)
     resource = _managed_endpoint(desired, children)
-    is_own = live is not None and not foreign_or_deleting(live, children.marks)
-    if live and is_own and (restoring := ids.check_dropped_id(live, observed.now)):
+    if live is not None and foreign_or_deleting(live, children.marks):
+        live = None
+    if live and (restoring := ids.check_dropped_id(live, observed.now)):
         return restoring
-    if live is None or not is_own or not live.status.id:
+    if live is None or not live.status.id:
         # The order has no active endpoint in Keystone, so there is no drift to check for before writing.
         return updates.with_probe_deletion(
             resource, observed, decide_child(desired, children.marks, observed, dependencies)

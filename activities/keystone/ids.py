@@ -85,7 +85,7 @@ def check_dropped_id(child: Child, now: datetime) -> ChildState | None:
         "id": recorded_id(child),
         "conditions": [{"type": each, **stopped} for each in ("Available", "Progressing")],
     }
-    body = {"metadata": {"resourceVersion": child.metadata.resource_version, "annotations": {}}, "status": status}
+    body = {"metadata": {"resourceVersion": child.metadata.resource_version}, "status": status}
     restoring = patch(
         reference_to(child), body, operation=WriteOperation.UNLATCH, log="restored the ID that K-ORC lost"
     )

@@ -1,11 +1,11 @@
 """Prints the report of `explain`, one section after the other."""
 
-import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from rich.console import Console
 
+from activities.api.commands import command_spans
 from activities.api.conditions import NOT_ALL_READY, READY
 from activities.api.kinds import CONTROL_PLANE
 from activities.api.order import OrderRef
@@ -145,7 +145,7 @@ def _condition_row(condition: ExplainedCondition, conditions: Sequence[Explained
 
 def _print_missing_options(console: Console, conditions: Sequence[ExplainedCondition]) -> None:
     """Warns that the operator's commands lack the user's --kubeconfig and --context, which are never added to them."""
-    has_command = any(re.search(r"[`:(] ?(kubectl|c5c3-orders) ", condition.message) for condition in conditions)
+    has_command = any(command_spans(condition.message) for condition in conditions)
     if has_command and cluster_options():
         text = "Commands in these messages use your default context. Check that it is the right cluster."
         show.paragraph(console, text, "yellow")

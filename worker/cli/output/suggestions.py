@@ -1,8 +1,7 @@
 """Adds the user's --kubeconfig and --context to the commands that the CLI builds.
 
-Without them, a pasted command could act on another cluster that has the same order. The options follow the name of the
-program, where both kubectl and this CLI accept them. They are never added to a message from a cluster, because a value
-in it can look like a command.
+Without them, a pasted command could act on another cluster that has the same order. The options are never added to a
+message from a cluster, because a value in it can look like a command.
 """
 
 import re
