@@ -10,6 +10,8 @@ import pytest_asyncio
 from deploy.local import kube
 from deploy.local.parts import keystone, planes
 from tests.support.audit import OPERATOR, Audit
+from tests.support.fakes.rules import V3
+from tests.support.stack.korc_version import korc_version
 from tests.support.stack.services import (
     BESIDE_THE_PLANE,
     FINALIZER,
@@ -235,7 +237,9 @@ async def test_deletion_waits_for_failing_children_only_while_the_plane_exists(
     assert live is not None, "it was released although its children are there"
     assert FINALIZER in live["metadata"]["finalizers"]
     message = condition(live, "Ready")["message"]
-    assert f"{patient.prefix}endpoint-" in message
+    # K-ORC 3 removes the role at the same time, and either child may fail first.
+    failing = ("endpoint-", "assign-") if korc_version() == V3 else ("endpoint-",)
+    assert any(f"{patient.prefix}{child}" in message for child in failing)
     told = await until(patient.describe, lambda told: any("401" in each for each in told["left"]))
     assert told["phase"] == "being torn down"
     assert len(await patient.user_rows()) == 1

@@ -3,7 +3,9 @@
 import pytest
 
 from deploy.local import kube
+from tests.support.fakes.rules import V3
 from tests.support.stack.entries import endpoints
+from tests.support.stack.korc_version import korc_version
 from tests.support.stack.stage import PLANES, Plane, unique, until
 
 pytestmark = pytest.mark.timeout(900)
@@ -42,7 +44,9 @@ async def test_an_entry_cannot_take_over_an_endpoint_by_declaring_its_url(real_s
     redirected = (await urls_by_id(real_stack)).get(theirs)
     await entry.delete()
     await entry.gone()
-    assert (declared, redirected, (await urls_by_id(real_stack)).get(theirs)) == ("False", url, url)
+    # K-ORC 3 creates a second endpoint in the ControlPlane's region. Version 2.6 would adopt the other region's.
+    ready = "True" if korc_version() == V3 else "False"
+    assert (declared, redirected, (await urls_by_id(real_stack)).get(theirs)) == (ready, url, url)
 
 
 async def test_without_its_plane_a_deleted_entry_leaves_a_foreign_endpoint(real_stack, add_endpoint, entries):

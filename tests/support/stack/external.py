@@ -9,6 +9,7 @@ from pathlib import Path
 
 import yaml
 
+from activities.api.response_bodies import simplify_bodies
 from deploy.local import kube
 from deploy.local.authority import authority
 from deploy.local.parts import keystone, planes
@@ -47,7 +48,8 @@ class Failing:
         assert said["status"] == "False"
         assert said["message"].startswith(f"{self.url}: ")
         assert self.words in said["message"]
-        assert condition(probe, "Progressing")["message"] in said["message"], "K-ORC's words are relayed verbatim"
+        quoted = simplify_bodies(condition(probe, "Progressing")["message"])
+        assert quoted in said["message"], "K-ORC's message is relayed, with Keystone's JSON as text"
         for hint in HINTS if self.reason == "CatalogEndpointMismatch" else ():
             assert hint in said["message"]
 
