@@ -43,7 +43,7 @@ _COMMON_FIELDS = {
         "secret.labels",
         "secret.annotations",
     ),
-    "status": ("observedGeneration", "lastHandledResyncAt", "secretName", "secretKeys"),
+    "status": ("observedGeneration", "lastHandledResyncAt", "secretName", "secretKeys", "workloads.*"),
 }
 _COMMON_RULES = ("metadata.name", "controlPlaneRef.", "rotation.", "secret.")
 """The beginnings of the common rules' messages."""

@@ -88,10 +88,11 @@ _LONG_STORIES = (
     *_files("unit/kinds/mariadbdatabase", "replicas", "stories", "revocation", "untrusted"),
     *_files("unit/kinds/rabbitmqvhost", "stories", "untrusted"),
     "unit/cli/test_audit_failures.py",
+    "unit/activities/workloads/test_rotations.py::test_two_hundred_slow_pods_are_replaced_within_three_hours",
 )
 _QUICK_STORIES = (
     "unit/stories/test_ownership.py::test_a_few_random_stories_keep_the_invariants",
-    *_files("unit/stories", "requests", "leaks", "characters", "rivals", "restored", "stores"),
+    *_files("unit/stories", "requests", "leaks", "characters", "rivals", "restored", "stores", "projects_in_use"),
 )
 _SLOW_LIMITS = (
     *_files("unit/activities/clients", "limits", "key_material"),
@@ -202,7 +203,7 @@ REST = (
             "e2e/tools/test_docs.py",
             "e2e/bare",
             *_files("e2e/tools", "placement", "client_page"),
-            *_files("e2e/outages", "upgrade", "chart", "revoke", "prometheus", "taking_access"),
+            *_files("e2e/outages", "upgrade", "chart", "workloads", "revoke", "prometheus", "taking_access"),
             "e2e/outages/test_replicated_mariadb.py::test_logins_and_connections_end_on_every_server_after_a_switchover",
             "e2e/outages/test_restore.py::test_orders_from_an_old_backup_are_served_and_leave_nothing",
             *_ONE_OUTAGE_OF_EACH_SYSTEM,

@@ -49,6 +49,7 @@ class GaugeValues:
     expiring: dict[tuple[str, str], int] = field(default_factory=dict)
     orphans: dict[str, int] = field(default_factory=dict)
     unrevoked_orphans: Mapping[str, int] = field(default_factory=dict)
+    pending_orphans: Mapping[str, int] = field(default_factory=dict)
     unevicted_pods: Mapping[str, str] = field(default_factory=dict)
     unanswered_probe: float = 0.0
     unserved_planes: int = 0
@@ -154,6 +155,10 @@ _gauge(
 _gauge(
     "c5c3_namespaces_with_unrevoked_orphans", "Namespaces whose orphaned access is not revoked, as there are too many",
     lambda s: (Observation(count, {"cluster": cluster_label(name)}) for name, count in s.unrevoked_orphans.items()),
+)  # fmt: skip
+_gauge(
+    "c5c3_namespaces_with_pending_orphans", "Namespaces whose orphaned access is about to be revoked",
+    lambda s: (Observation(count, {"cluster": cluster_label(name)}) for name, count in s.pending_orphans.items()),
 )  # fmt: skip
 _gauge(
     "c5c3_unevicted_pod", "1 for each order that names a pod which uses a replaced credential and is not evicted",

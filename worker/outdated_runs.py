@@ -3,16 +3,19 @@
 A run lasts one release, so workflow code can change without patches. After an upgrade, the watcher replaces every run,
 but a timer or a finished activity can bring an old run to a new worker first. A replay could then misread the history,
 or fail and raise an alert. The watcher restarts a terminated run within seconds, and all state is in the cluster.
+Only a `resync` signal that the run has not handled would be lost, so it is passed on.
 """
 
 import asyncio
 import logging
 from collections.abc import Callable
 from contextlib import suppress
+from itertools import takewhile
 from typing import Any
 
 from temporalio import workflow
-from temporalio.client import Client
+from temporalio.api.enums.v1 import EventType
+from temporalio.client import Client, WorkflowHandle
 from temporalio.service import RPCError
 from temporalio.worker import (
     ExecuteWorkflowInput,
@@ -25,6 +28,9 @@ from activities.lockout import contract
 
 _TERMINATE_SECONDS = 1.5
 """How long a workflow task waits for the termination. The SDK fails a task that blocks for two seconds."""
+_RESTART_SECONDS = 120
+_RESYNC = "resync"
+_TASK_COMPLETED = EventType.EVENT_TYPE_WORKFLOW_TASK_COMPLETED
 
 _log = logging.getLogger("worker")
 
@@ -36,6 +42,7 @@ class OutdatedRuns(Interceptor):
         self._build_id = build_id
         self._client = client
         self._loop = asyncio.get_running_loop()
+        self._tasks: set[asyncio.Task[None]] = set()
 
     def workflow_interceptor_class(self, input: WorkflowInterceptorClassInput) -> type[WorkflowInboundInterceptor]:
         outdated_runs = self
@@ -71,3 +78,21 @@ class OutdatedRuns(Interceptor):
             await handle.terminate(reason=f"it began on build {began_on}, and is restarted on {self._build_id}")
         except RPCError as error:
             _log.debug("did not terminate the outdated run of %s: %s", info.workflow_id, error.message)
+            return
+        self._tasks.add(task := asyncio.create_task(self._pass_on_resync(handle)))
+        task.add_done_callback(self._tasks.discard)
+
+    async def _pass_on_resync(self, terminated: WorkflowHandle[Any, Any]) -> None:
+        with suppress(RPCError):
+            events = (await terminated.fetch_history()).events
+            unhandled = takewhile(lambda event: event.event_type != _TASK_COMPLETED, reversed(events))
+            if not any(
+                event.workflow_execution_signaled_event_attributes.signal_name == _RESYNC for event in unhandled
+            ):
+                return
+            for _ in range(_RESTART_SECONDS):
+                # The signal fails until the watcher has started the next run.
+                with suppress(RPCError):
+                    await self._client().get_workflow_handle(terminated.id).signal(_RESYNC)
+                    return
+                await asyncio.sleep(1)

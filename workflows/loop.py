@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, ClassVar, NoReturn
 
 from temporalio import workflow
@@ -310,7 +310,10 @@ class OrderWorkflow:
         # compare with.
         if before.uid and is_edited:
             self._backoff = replace(self._backoff, stuck_since=None)
-        if self.requests.consume_resync_annotation(self.order):
+        # A tenant can change the annotation at will, so limit the requests that it causes to other services.
+        reading = (each.type for each in self.kind.conditions if each.is_read_at_resync and not self.order.deleted)
+        reads_services = any(conditions.is_reported_true(self.order.status, type_) for type_ in reading)
+        if self.requests.consume_resync_annotation(self.order, timedelta(minutes=1 if reads_services else 0)):
             # Treat a new value of the resync annotation like the `resync` signal.
             self._backoff = self._backoff.reset()
             self.on_annotation()
@@ -326,7 +329,8 @@ class OrderWorkflow:
             # expire.
             self._update_grace()
         eviction = eviction or EvictionResult()
-        due_at = min(filter(None, (eviction.again_at, *(verdict.until for verdict in outcome.verdicts))), default=None)
+        dates = (eviction.again_at, self.requests.postponed_to, *(verdict.until for verdict in outcome.verdicts))
+        due_at = min(filter(None, dates), default=None)
         self.result = replace(self.result, verdicts=outcome.verdicts, note=note, due_at=due_at, retried=outcome.retried)
         if self._attempt.in_grace:
             # Skip the status write, so that the order stays Ready while the failed step is retried.
@@ -343,7 +347,7 @@ class OrderWorkflow:
             self.order.generation,
             types,
             (*verdicts, eviction.verdict) if eviction.verdict else verdicts,
-            outcome.fields | self.requests.status_fields(self.order),
+            outcome.fields | self.requests.status_fields(self.order) | eviction.fields,
             note or conditions.first_cause(self.order.status, types, verdicts),
             workflow.now(),
             conditions.PAUSED if self.order.paused else conditions.NOT_ALL_READY,

@@ -15,8 +15,10 @@ with workflow.unsafe.imports_passed_through():
     from activities.api.payloads import InspectionInput, InspectionResult
     from activities.api.replies import Rotated
     from activities.api.verdict import DELETING, Outcome, Verdict, not_ready
+    from activities.delivery.backup import lacks_only_backup
     from activities.engine.steps import Compensations, Step, Steps, due_platform_steps, with_platform_steps
-    from activities.workloads.replacements import EVICT_PODS, EvictionResult, pending_replacement
+    from activities.workloads import replacements
+    from activities.workloads.replacements import EVICT_PODS, EvictionResult
 
 
 # -- provisioning and teardown -----------------------------------------------------------------------------------------
@@ -114,23 +116,24 @@ class ProvisioningWorkflow(OrderWorkflow):
             self.result = replace(self.result, step_verdicts=self.result.step_verdicts or outcome.verdicts)
         return merged
 
-    async def _evict_pods(self, admission: payloads.AdmissionResult, outcome: Outcome) -> EvictionResult | None:
+    async def _evict_pods(self, admission: payloads.AdmissionResult, outcome: Outcome) -> EvictionResult:
         """Evicts the pods that use a replaced credential if that is due, and only if a restart gives them a new one."""
-        if not self.order.evicts:
-            return EvictionResult(is_off=True)
-        unmet = (verdict.type for verdict in outcome.verdicts if not verdict.status)
-        if admission.refused or self.order.paused or any(type_ in self.kind.credential_conditions for type_ in unmet):
-            return None
-        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admission.plane).with_status(outcome.fields)
-        replacement = pending_replacement(self.kind, inputs.order, workflow.now())
-        if replacement is None:
-            return None
-        if replacement.due_at() > workflow.now():
-            return EvictionResult(again_at=replacement.due_at())
+        # A credential that is delivered without its backup works too.
+        unmet = (each.type for each in outcome.verdicts if not (each.status or lacks_only_backup(each)))
+        is_delivered = self.kind.delivers_secret and not any(each in self.kind.credential_conditions for each in unmet)
+        now, progress = workflow.now(), None
+        if is_delivered and not (admission.refused or self.order.paused):
+            progress = replacements.track(self.kind, self.order, outcome.fields, now)
+        if progress is None or not self.order.evicts:
+            return EvictionResult(progress=progress, is_off=not self.order.evicts)
+        if not progress.is_due(now):
+            return EvictionResult(progress=progress, again_at=progress.evict_at)
+        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admission.plane)
         try:
+            inputs = inputs.with_status(outcome.fields | progress.fields)
             return await self.step(EVICT_PODS, inputs, f"evict the pods of {self.ref.key}", retries.ONCE)
         except StepFailed as failure:
-            return replacement.unchecked(failure, workflow.now())
+            return progress.unchecked(failure, workflow.now())
 
     async def execute(self, step: Step, inputs: payloads.StepInput) -> Outcome:
         """Runs one step as an activity. A failure becomes a verdict, so that the other steps continue."""

@@ -38,6 +38,8 @@ class ReconcileRequests:
     awaited_number  the number of the reconciliation that an update waits for
     closing         the run is about to end or to continue as new
     resynced        the last value of the annotation `RESYNC_REQUESTED` that was handled
+    resynced_at     when that was
+    postponed_to    when a newer value is handled, if it has to wait
     resync_arrived  a resync has arrived since the current reconciliation began
     inspection      the state of the kind's inspection, which checks Keystone for manual changes
     inspecting      the inspection has no result yet, so a resync does not count as handled
@@ -51,6 +53,8 @@ class ReconcileRequests:
     awaited_number: int = 0
     closing: bool = False
     resynced: str = ""
+    resynced_at: datetime | None = None
+    postponed_to: datetime | None = None
     resync_arrived: bool = False
     inspection: InspectionState = field(default_factory=InspectionState)
     inspecting: bool = False
@@ -87,21 +91,25 @@ class ReconcileRequests:
         # reconciliation.
         return self.ended_count < self.manual_number <= self.begun_count
 
-    def consume_resync_annotation(self, order: ObservedOrder) -> bool:
+    def consume_resync_annotation(self, order: ObservedOrder, interval: timedelta) -> bool:
         """Handles a new value of the resync annotation, and returns True if there is one.
 
         The current reconciliation then counts as requested by a person. The run remembers the value itself, because
-        the API server drops it from the status under an older CRD.
+        the API server drops it from the status under an older CRD. A value waits until `interval` after the last one.
         """
+        self.postponed_to = None
         if not self._is_unhandled(order) or order.resync == self.resynced:
             return False
-        self.resynced = order.resync
+        if self.resynced_at and workflow.now() < self.resynced_at + interval:
+            self.postponed_to = self.resynced_at + interval
+            return False
+        self.resynced, self.resynced_at = order.resync, workflow.now()
         self.manual_number = max(self.manual_number, self.begun_count)
         return True
 
     def status_fields(self, order: ObservedOrder) -> dict[str, str]:
         """Returns the status field that acknowledges a new resync annotation, once the inspection has its result."""
-        if self._is_unhandled(order) and not self.inspecting:
+        if self._is_unhandled(order) and not (self.inspecting or self.postponed_to):
             return {LAST_RESYNC: order.resync}
         return {}
 

@@ -247,6 +247,7 @@ class PlaneRequirements:
                         reconciles it
     remote_only_fields  paths that only the orders outside Keystone's cluster read
     reads_roles         the kind reads `allowedRoles` of its namespace's entry
+    retains_projects    the kind reads `retainProjects` of that entry, although it may need no entry
     manages_projects    the kind reads `retainProjects` and the quotas of its namespace's entry, and `quotaEndpoints`
     secrets             the Secrets that the plane names and the kind reads
     follows             other objects that the plane names, by kind. A change of their status reconciles the kind's
@@ -260,6 +261,7 @@ class PlaneRequirements:
     ignored_fields: tuple[str, ...] = ()
     remote_only_fields: tuple[str, ...] = ()
     reads_roles: bool = False
+    retains_projects: bool = False
     manages_projects: bool = False
     secrets: Callable[[ControlPlane], Iterable[Location]] = lambda _plane: ()
     follows: Mapping[Kind, Callable[[ControlPlane], Iterable[Location]]] = field(default_factory=dict)

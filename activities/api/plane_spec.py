@@ -249,6 +249,10 @@ class QuotaUsage(NamedTuple):
     used: int
 
 
+type ServiceQuotas = Mapping[str, Mapping[str, QuotaUsage] | str]
+"""For each service, a project's quotas by key, or the error with which reading them has failed."""
+
+
 class QuotaEndpoints(Model):
     """The URLs of the services in `Quotas`. They receive the admin's token, so they never come from the catalog."""
 

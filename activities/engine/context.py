@@ -4,6 +4,7 @@ import logging
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, fields
 from datetime import UTC, datetime
+from functools import partial
 from typing import Protocol, Self
 
 from activities.api.child import Child
@@ -11,7 +12,7 @@ from activities.api.children import ChildManifests
 from activities.api.controlplane import ControlPlane
 from activities.api.decision import Decision, ObjectKey, fingerprint
 from activities.api.declaration import DeclaredKinds, Inspection, OrderKind, own_claim
-from activities.api.kinds import CONTROL_PLANE, EVENT, Kind
+from activities.api.kinds import CONTROL_PLANE, EVENT, POD, Kind
 from activities.api.ownership import OwnershipMarks
 from activities.api.payloads import STEP_DEADLINE, StepInput
 from activities.api.removal import ChildDeclaration, ChildLocation
@@ -26,7 +27,7 @@ from activities.engine import claims
 from activities.engine.claims import ChildPrefix
 from activities.engine.errors import ReadOnlyWrite
 from activities.engine.guard import WriteGuard
-from activities.engine.projection import ControllerRetries, ControllerWaker, Fill, Projection
+from activities.engine.projection import ControllerRetries, ControllerWaker, Fill, Projection, WriteHooks
 from activities.engine.reader import Cache, Elsewhere, Reader
 from activities.engine.writer import Writer
 
@@ -271,35 +272,36 @@ class StepContext:
         order = self.inputs.order
         marks = self.marks
         optional = {declaration.resource for declaration in self.kind.children if declaration.optional}
-        cache = Cache(
-            order.uid,
-            self.kind.identity.ids(order.status),
-            resync=self.inputs.resync,
-            admin_ready_since=self.inputs.plane.admin_credential_ready_since if self.inputs.plane else None,
-            should_record=self.probe_filter.admit if self.probe_filter else None,
-        )
+        should_record = self.probe_filter.admit if self.probe_filter else None
+        cache = Cache(self.inputs, self.kind.identity.ids(order.status), should_record)
         reader = Reader(self.management, elsewhere, cache, marks.labels, {*optional, *optional_kinds})
         waker = ControllerWaker(self.kind.children, marks, self.retries, is_teardown=order.deleted is not None)
-        return Projection(reader, self.inputs, marks, self.guard, fill, waker)
+        return Projection(
+            reader, self.inputs, marks, self.guard, WriteHooks(fill, partial(record_plane_event, self)), waker
+        )
 
 
 # -- events ------------------------------------------------------------------------------------------------------------
-# Creates Kubernetes Events on the management cluster.
+# Creates Kubernetes Events.
 
 
 async def record_event(ctx: StepContext, about: Object, reason: str, message: str) -> bool:
     """Creates an Event, at most once for each order, reason and generation of the spec. True if it is the first.
 
-    about  the Event's `involvedObject`, whose namespace gets the Event
+    about  the Event's `involvedObject`, whose namespace gets the Event. A pod is on the order's cluster, and gets an
+           Event of its own. Any other object is on the management cluster
     """
     if ctx.read_only:
         return False
     order = ctx.inputs.order
     now = rfc3339(datetime.now(UTC))
     # The uid alone does not identify the order, because the administrator of a target cluster can copy it.
-    identity = fingerprint(f"{ctx.inputs.ref.workflow_id} {order.uid}".encode())[:32]
+    identity, writer = f"{ctx.inputs.ref.workflow_id} {order.uid}", ctx.writer
+    if about["kind"] == POD.kind:
+        identity, writer = f"{identity} {about['uid']}", writer.on(ctx.order_cluster)
+    name = f"{fingerprint(identity.encode())[:32]}.{order.generation}.{reason.lower()}"
     body = {
-        "metadata": {"name": f"{identity}.{order.generation}.{reason.lower()}", "namespace": about["namespace"]},
+        "metadata": {"name": name, "namespace": about["namespace"]},
         "involvedObject": about,
         "type": "Normal",
         "reason": reason,
@@ -310,7 +312,7 @@ async def record_event(ctx: StepContext, about: Object, reason: str, message: st
         "lastTimestamp": now,
     }
     try:
-        await ctx.writer.create(EVENT, body)
+        await writer.create(EVENT, body)
     except Conflict:
         # An earlier attempt of this step has already created the Event.
         return False

@@ -268,7 +268,8 @@ async def with_platform_steps(
         # Either nothing is left to write, or the children are not this order's.
         return outcome
     for step in due_platform_steps(kind, inputs):
-        type_ = step.condition.type
+        # Only a condition that the platform team has requested, such as that of quotas, gets the step's verdict.
+        type_ = step.condition.type if step.condition.on_request else ""
         if inputs.order.paused or not all(verdict.status or verdict.type == type_ for verdict in outcome.verdicts):
             result = await execute(step, inputs)
             if any(verdict.type == type_ for verdict in outcome.verdicts):

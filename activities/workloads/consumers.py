@@ -1,23 +1,23 @@
-"""Finds the running containers that still have a replaced credential, for both the worker and the CLI.
+"""Finds the containers that still have a replaced credential, for both the worker and the CLI.
 
-A container keeps what a Secret contained at its start in environment variables and `subPath` mounts. Other mounts are
-ignored, because the kubelet updates their files. A `subPath` mount is bound to one version of a file, and the kubelet
-binds it again only when the container starts.
+A container keeps what a Secret contained at its start in environment variables and `subPath` mounts. The kubelet
+updates the files of other mounts, but most applications read them only once. An init container may have copied the
+credential into a volume, so it counts even after it has finished.
 """
 
 import asyncio
 import re
+from collections import Counter
 from collections.abc import Collection, Iterator
-from contextlib import suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from itertools import islice
 from posixpath import normpath
 
-from activities.api.kinds import POD, SECRET
+from activities.api.kinds import POD
 from activities.api.secret import secret_name
 from activities.api.times import parse_rfc3339
-from activities.clients.errors import ClusterError, ListTooLarge
+from activities.clients.errors import ListTooLarge
 from activities.clients.kube.cluster import ClusterReader, Object
 
 EVICT = "c5c3.io/evict"
@@ -34,6 +34,7 @@ CREDENTIAL_KEYS = frozenset(
 
 _DELIVERED = secret_name("")
 _FINISHED = ("Succeeded", "Failed")
+_READ_ONLY_VOLUMES = {"secret", "configMap", "projected", "downwardAPI", "image"}
 
 # A tenant writes its pods' specs, so these limit the work and the memory for one pod, and for one namespace.
 _MOST_MOUNTS = 50
@@ -45,78 +46,74 @@ _MOST_PODS = 10_000
 
 @dataclass(frozen=True)
 class Owner:
-    """The workload that a pod belongs to, or the pod itself if it has no controller."""
+    """An object that controls pods, or the pod itself if it has no controller."""
 
     api_version: str
     kind: str
     name: str
 
+    @staticmethod
+    def of(meta: Object) -> Owner | None:
+        found = next((each for each in meta.get("ownerReferences", ()) if each.get("controller")), None)
+        return Owner(found["apiVersion"], found["kind"], found["name"]) if found else None
+
 
 @dataclass(frozen=True)
 class Consumer:
-    """A running container with a credential from the Secret `secret`.
+    """A container that has started with a credential from the Secret `secret`.
 
-    mounted_key  the key in its `subPath` mount, or None if the credential is in its environment
+    mounted_keys  the keys that it mounts, or none if the credential is in its environment
     """
 
     secret: str
     started: datetime
-    mounted_key: str | None = None
+    mounted_keys: frozenset[str] = frozenset()
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, eq=False)
 class Pod:
-    """A pod that has not finished. `ready_since` is None while it is not Ready."""
+    """A pod that has not finished.
+
+    owner        its controller, or that controller's Deployment
+    revision     identifies the template of a StatefulSet or DaemonSet from which it was created
+    deleted      the end of its termination grace period
+    ready_since  None while it is not Ready
+    """
 
     name: str
     uid: str
+    controller: Owner
     owner: Owner
+    revision: str | None
     created: datetime
     deleted: datetime | None
     has_opted_out: bool
+    is_initializing: bool
     ready_since: datetime | None
     consumers: tuple[Consumer, ...]
-
-    def is_available(self, now: datetime, min_ready_seconds: int) -> bool:
-        return self.ready_since is not None and (
-            not min_ready_seconds or now - self.ready_since >= timedelta(seconds=min_ready_seconds)
-        )
 
 
 @dataclass(frozen=True)
 class ReplacedSecret:
-    """A delivered Secret whose credential has been replaced.
+    """A delivered Secret that has had its credential since `replaced`.
 
-    keys     its keys, or empty if they are unknown. Any other mounted key is from another source of a projected volume
-    written  when its data last changed. That is before `replaced` until the delivery, and after a restore
+    keys  its keys, or empty if they are unknown. Any other mounted key is from another source of a projected volume
     """
 
     name: str
     keys: Collection[str]
     replaced: datetime
-    written: datetime | None = None
 
     def stale_consumer(self, pod: Pod) -> Consumer | None:
-        """Returns the pod's oldest container that has a replaced credential, and to which a restart gives a new one."""
-        limit = min(self.replaced, self.written or self.replaced)
+        """Returns the pod's oldest container that has a replaced credential."""
         stale = (
             consumer
             for consumer in pod.consumers
             if consumer.secret == self.name
-            and consumer.started < limit
-            and (consumer.mounted_key is None or not self.keys or consumer.mounted_key in self.keys)
+            and consumer.started < self.replaced
+            and not (consumer.mounted_keys and self.keys and consumer.mounted_keys.isdisjoint(self.keys))
         )
         return None if pod.deleted else min(stale, key=lambda consumer: consumer.started, default=None)
-
-
-async def last_write(cluster: ClusterReader, namespace: str, secret: str) -> datetime | None:
-    """Returns when an owner of the Secret's data last changed it. None if that is unknown, as with the role `view`."""
-    with suppress(ClusterError):
-        listed = await cluster.list(SECRET, namespace, name=secret, metadata_only=True)
-        entries = [entry for each in listed["items"] for entry in each["metadata"].get("managedFields", ())]
-        times = [entry["time"] for entry in entries if "time" in entry and "f:data" in entry.get("fieldsV1", {})]
-        return max(map(datetime.fromisoformat, times), default=None)
-    return None
 
 
 async def pods_in(cluster: ClusterReader, namespace: str) -> list[Pod]:
@@ -132,51 +129,68 @@ async def pods_in(cluster: ClusterReader, namespace: str) -> list[Pod]:
 
 
 def _parse(pod: Object) -> Pod:
-    meta = pod["metadata"]
+    meta, status = pod["metadata"], pod.get("status", {})
+    labels = meta.get("labels", {})
     created = parse_rfc3339(meta.get("creationTimestamp", "")) or datetime.now(UTC)
-    conditions = pod.get("status", {}).get("conditions", ())
-    ready = next((each for each in conditions if (each["type"], each["status"]) == ("Ready", "True")), None)
+    true = {each["type"]: each for each in status.get("conditions", ()) if each["status"] == "True"}
+    has_opted_out = meta.get("annotations", {}).get(EVICT, "true").strip().lower() != "true"
+    owner = controller = Owner.of(meta) or Owner(POD.api_version, POD.kind, meta["name"])
+    # Derive the Deployment's name from the ReplicaSet's, which is `<deployment>-<pod-template-hash>`.
+    deployment, _, suffix = controller.name.rpartition("-")
+    if controller.kind == "ReplicaSet" and suffix == labels.get("pod-template-hash"):
+        owner = Owner(controller.api_version, "Deployment", deployment)
     return Pod(
         name=meta["name"],
         uid=meta["uid"],
-        owner=_owner(meta),
+        controller=controller,
+        owner=owner,
+        revision=labels.get("pod-template-generation" if owner.kind == "DaemonSet" else "controller-revision-hash"),
         created=created,
         deleted=parse_rfc3339(meta.get("deletionTimestamp", "")),
-        has_opted_out=meta.get("annotations", {}).get(EVICT, "true").strip().lower() != "true",
-        ready_since=(parse_rfc3339(ready.get("lastTransitionTime") or "") or created) if ready else None,
-        consumers=tuple(islice(_consumers(pod.get("spec", {}), pod.get("status", {})), _MOST_CONSUMERS)),
+        has_opted_out=has_opted_out,
+        is_initializing=status.get("phase") == "Pending" and "Initialized" not in true,
+        ready_since=(parse_rfc3339(true["Ready"].get("lastTransitionTime", "")) or created)
+        if "Ready" in true
+        else None,
+        consumers=tuple(islice(_consumers(pod.get("spec", {}), status, reloads=has_opted_out), _MOST_CONSUMERS)),
     )
 
 
-def _owner(meta: Object) -> Owner:
-    controller = next((each for each in meta.get("ownerReferences", ()) if each.get("controller")), None)
-    if controller is None:
-        return Owner(POD.api_version, POD.kind, meta["name"])
-    # Derive the Deployment's name from the ReplicaSet's, which is `<deployment>-<pod-template-hash>`.
-    deployment, _, suffix = controller["name"].rpartition("-")
-    if controller["kind"] == "ReplicaSet" and suffix == meta.get("labels", {}).get("pod-template-hash"):
-        return Owner(controller["apiVersion"], "Deployment", deployment)
-    return Owner(controller["apiVersion"], controller["kind"], controller["name"])
-
-
-def _consumers(spec: Object, status: Object) -> Iterator[Consumer]:
-    # Init containers count too, because a sidecar is an init container that keeps running.
+def _consumers(spec: Object, status: Object, *, reloads: bool) -> Iterator[Consumer]:
+    """Yields the pod's consumers. With `reloads`, a running container that mounts a whole Secret is none."""
     statuses = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
-    started = {each["name"]: each.get("state", {}).get("running", {}).get("startedAt") for each in statuses}
+    states = {each["name"]: each.get("state", {}) for each in statuses}
     files = {each["name"]: list(islice(_credential_files(each), _MOST_FILES)) for each in spec.get("volumes", ())}
+    containers = (*spec.get("initContainers", ()), *spec.get("containers", ()))
+    copying = _init_containers_that_may_copy(spec, containers)
     mounts_left = _MOST_MOUNTS
-    for container in (*spec.get("initContainers", ()), *spec.get("containers", ())):
-        if not (start := parse_rfc3339(started.get(container["name"]) or "")):
+    for container in containers:
+        state = states.get(container["name"], {})
+        run = state.get("running") or (state.get("terminated") if container["name"] in copying else None) or {}
+        if not (start := parse_rfc3339(run.get("startedAt") or "")):
             continue
-        found: set[tuple[str, str | None]] = {(name, None) for name in _secrets_in_environment(container)}
+        yield from (Consumer(name, start) for name in _secrets_in_environment(container) if name.endswith(_DELIVERED))
         mounts = (each for each in container.get("volumeMounts", ()) if files.get(each["name"]))
         for mount in islice(mounts, mounts_left):
             mounts_left -= 1
             pattern = _sub_path_pattern(mount, container)
-            found |= {(secret, key) for secret, key, path in files[mount["name"]] if _is_within(path, pattern)}
-        for secret, key in sorted(found, key=str):
-            if secret.endswith(_DELIVERED):
-                yield Consumer(secret, start, key)
+            if pattern == "." and reloads and "running" in state:
+                continue
+            mounted = [(secret, key) for secret, key, path in files[mount["name"]] if _is_within(path, pattern)]
+            for name in dict(mounted):
+                yield Consumer(name, start, frozenset(key for secret, key in mounted if secret == name))
+
+
+def _init_containers_that_may_copy(spec: Object, containers: Collection[Object]) -> set[str]:
+    """Returns the names of the init containers that share a writable volume with another container."""
+    users = Counter(name for each in containers for name in {mount["name"] for mount in each.get("volumeMounts", ())})
+    writable = (each["name"] for each in spec.get("volumes", ()) if _READ_ONLY_VOLUMES.isdisjoint(each))
+    shared = {name for name in writable if users[name] > 1}
+    return {
+        container["name"]
+        for container in spec.get("initContainers", ())
+        if any(mount["name"] in shared and not mount.get("readOnly") for mount in container.get("volumeMounts", ()))
+    }
 
 
 def _secrets_in_environment(container: Object) -> set[str]:
@@ -199,10 +213,7 @@ def _credential_files(volume: Object) -> Iterator[tuple[str, str, str]]:
 
 
 def _sub_path_pattern(mount: Object, container: Object) -> str:
-    """Returns the mounted path, with `*` for each variable whose value is not in the pod's spec.
-
-    For a mount of the whole volume, it returns `.`, which matches no file.
-    """
+    """Returns the mounted path, with `*` for each variable whose value is not in the pod's spec."""
     path: str = mount.get("subPath", "")
     if expression := mount.get("subPathExpr", "")[:_LONGEST_PATH]:
         values = {variable["name"]: variable.get("value", "*") for variable in container.get("env", ())}
@@ -214,5 +225,5 @@ def _is_within(path: str, pattern: str) -> bool:
     """True if the pattern may match the file or one of its directories. Text between two `*` is not compared."""
     head, star, _ = pattern.partition("*")
     if not star:
-        return f"{path}/".startswith(f"{pattern}/")
+        return pattern == "." or f"{path}/".startswith(f"{pattern}/")
     return path.startswith(head) and f"{pattern.rpartition('*')[2]}/" in f"{path.removeprefix(head)}/"

@@ -2,29 +2,33 @@
 
 import logging
 import random
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime, timedelta
 
 from temporalio import activity
 
 from activities.api.concurrency import run_concurrently
+from activities.api.conditions import WORKLOADS_CURRENT, stored_condition
 from activities.api.decision import fingerprint
-from activities.api.kinds import LEASE
+from activities.api.kinds import EVENT, LEASE, POD
 from activities.api.payloads import StepInput
+from activities.api.rotation import whole_seconds
 from activities.api.secret import secret_name
 from activities.clients.errors import ClusterError, Conflict
+from activities.clients.kube.cluster import Object
 from activities.engine import claims
-from activities.engine.context import StepContext
+from activities.engine.context import StepContext, record_event
 from activities.engine.errors import as_application_errors
 from activities.engine.runner import StepRunner
 from activities.workloads import decide
-from activities.workloads.consumers import ReplacedSecret, last_write, pods_in
-from activities.workloads.decide import Wait, Workload
-from activities.workloads.replacements import EVICT_PODS, EvictionResult, delivered_by, pending_replacement
+from activities.workloads.consumers import EVICT, Owner, Pod, ReplacedSecret, pods_in
+from activities.workloads.decide import Wait
+from activities.workloads.replacements import CURRENT, EVICT_PODS, EvictionResult, Progress
 
-_MOST_WORKLOADS = 25
-"""One activity handles at most this many, so that it ends before its deadline."""
+# These limits let the activity end before its deadline.
+_MOST_CONTROLLERS = 100
+_MOST_EVICTIONS = 25
 _ABANDONED = timedelta(minutes=1)
 """A lock of this age belongs to an activity that can no longer write."""
 
@@ -39,65 +43,91 @@ class PodEvictor:
 
     @activity.defn(name=EVICT_PODS.name)
     async def evict_pods(self, inputs: StepInput) -> EvictionResult:
-        """Evicts at most one pod of each workload. Without permission to list pods, it reports nothing."""
+        """Evicts the pods whose turn it is. Without permission to list pods, it reports nothing."""
         with as_application_errors():
-            ctx = await self._runner.writing(inputs)
-            namespace, name = inputs.ref.namespace, secret_name(inputs.ref.name)
-            now = datetime.now(UTC)
-            replacement = pending_replacement(ctx.kind, inputs.order, now)
-            if replacement is None:
-                return EvictionResult()
-            written = await last_write(ctx.order_cluster, namespace, name)
-            if (due := replacement.due_at(written)) > now:
-                return EvictionResult(again_at=due)
-            status = inputs.order.status
-            # A container that started between the replacement and its delivery has the previous credential too.
-            replaced = delivered_by(replacement, status) if written else replacement.at
-            secret = ReplacedSecret(name, status.get("secretKeys") or (), replaced, written)
+            ctx, now = await self._runner.writing(inputs), datetime.now(UTC)
+            progress = Progress.read(inputs.order.status)
+            assert progress is not None, "the workflow passes the record with the status"
             try:
-                workloads = decide.stale_workloads(await pods_in(ctx.order_cluster, namespace), secret)
+                _, stale = await _list_pods(ctx, progress)
             except ClusterError as error:
-                return EvictionResult(is_off=True) if error.status == 403 else replacement.unchecked(error, now)
+                is_denied = error.status == 403
+                return EvictionResult(progress=progress, is_off=True) if is_denied else progress.unchecked(error, now)
+            if not stale:
+                # An order that has never replaced a credential needs no condition.
+                has_replaced = progress.stale_before > (inputs.order.created or now)
+                is_reported = has_replaced or stored_condition(inputs.order.status, WORKLOADS_CURRENT)
+                verdict = progress.verdict(CURRENT, "No running pod uses {}.") if is_reported else None
+                return EvictionResult(progress=progress.finished(), verdict=verdict)
+            if progress.evict_at and progress.evict_at > now:
+                return EvictionResult(progress=progress.changed(stale_pods=len(stale)), again_at=progress.evict_at)
             try:
-                waits = await _evict(ctx, secret, workloads, now)
+                async with _namespace_lock(ctx, now) as is_locked:
+                    result = await _check(ctx, progress) if is_locked else None
             except ClusterError as error:
-                return replacement.unchecked(error, now)
-            return decide.report(replacement, waits, replacement.began_at or due, now)
+                return progress.unchecked(error, now)
+            return result or EvictionResult(progress=progress, again_at=now + decide.SHORTEST_PAUSE)
 
 
-async def _evict(
-    ctx: StepContext, secret: ReplacedSecret, workloads: list[Workload], now: datetime
-) -> list[tuple[Workload, Wait]]:
-    """Evicts the pods whose turn it is, and returns what each workload then waits for."""
-    others = Wait("other pods go first", now)
-    if all(workload.obstacle for workload in workloads):
-        return [(workload, workload.obstacle or others) for workload in workloads]
-    async with _namespace_lock(ctx, now) as is_locked:
-        waits = {}
-        if is_locked:
-            # List the pods again, because another order may have evicted one of them.
-            workloads = decide.stale_workloads(await pods_in(ctx.order_cluster, ctx.inputs.ref.namespace), secret)
-            candidates = [workload for workload in workloads if not workload.obstacle]
-            # Choose at random, so that workloads which cannot proceed do not keep the others waiting.
-            chosen = random.sample(candidates, min(len(candidates), _MOST_WORKLOADS))
-            results = await run_concurrently(*(_evict_next(ctx, workload, now) for workload in chosen))
-            waits = {workload.owner: wait for workload, wait in zip(chosen, results, strict=True)}
-    return [(workload, workload.obstacle or waits.get(workload.owner, others)) for workload in workloads]
+async def _list_pods(ctx: StepContext, progress: Progress) -> tuple[list[Pod], list[Pod]]:
+    """Returns the pods in the order's namespace, and the stale ones among them."""
+    ref, replaced = ctx.inputs.ref, progress.stale_before
+    secret = ReplacedSecret(secret_name(ref.name), ctx.inputs.order.status.get("secretKeys") or (), replaced)
+    pods = await pods_in(ctx.order_cluster, ref.namespace)
+    # Check the pod's creation too, or a node with a slow clock would have each replacement evicted again.
+    return pods, [pod for pod in pods if pod.created <= replaced and secret.stale_consumer(pod)]
 
 
-async def _evict_next(ctx: StepContext, workload: Workload, now: datetime) -> Wait:
-    namespace, kind, pod = ctx.inputs.ref.namespace, workload.controller_kind, workload.stale[0]
-    assert kind is not None, "a workload without an obstacle has a controller"
+async def _check(ctx: StepContext, progress: Progress) -> EvictionResult:
+    # List the pods again, because another order may have evicted one of them before it released the lock.
+    pods, stale = await _list_pods(ctx, progress)
+    # Shuffle, so that pods which cannot proceed do not use up the limits in every check.
+    random.shuffle(stale)
+    controllers = await _read_controllers(ctx, [*decide.recorded_owners(progress), *_owners(stale)])
+    parents = (Owner.of(controller["metadata"]) for controller in controllers.values() if controller)
+    if any(parent and parent.kind != "Deployment" for parent in parents):
+        # A custom resource may own other controllers too, whose pods belong to the same workload.
+        controllers |= await _read_controllers(ctx, [owner for owner in _owners(pods) if owner not in controllers])
+    check = decide.Check(progress, pods, controllers, whole_seconds(datetime.now(UTC)))
+    waits = check.decide(stale)
+    chosen = [pod for pod, wait in waits.items() if wait is None]
+    waits |= dict.fromkeys(chosen[_MOST_EVICTIONS:], check.later())
+    failures = await run_concurrently(*(_evict(ctx, pod) for pod in chosen[:_MOST_EVICTIONS]))
+    return check.report(waits | dict(zip(chosen, failures, strict=False)))
+
+
+def _owners(pods: Sequence[Pod]) -> list[Owner]:
+    return [owner for pod in pods for owner in (pod.controller, pod.owner)]
+
+
+async def _read_controllers(ctx: StepContext, owners: Sequence[Owner]) -> dict[Owner, Object | None]:
+    kinds = {owner: kind for owner in owners if (kind := decide.KINDS.get((owner.api_version, owner.kind)))}
+    read = list(kinds)[:_MOST_CONTROLLERS]
+    namespace = ctx.inputs.ref.namespace
+    found = await run_concurrently(*(ctx.order_cluster.get(kinds[owner], namespace, owner.name) for owner in read))
+    return dict(zip(read, found, strict=True))
+
+
+async def _evict(ctx: StepContext, pod: Pod) -> Wait | None:
+    """Returns None if the pod is evicted or gone."""
+    ref = ctx.inputs.ref
     try:
-        if wait := workload.wait(await ctx.order_cluster.get(kind, namespace, workload.owner.name), now):
-            return wait
-        await ctx.writer.on(ctx.order_cluster).evict(namespace, pod.name, pod.uid)
+        await ctx.writer.on(ctx.order_cluster).evict(ref.namespace, pod.name, pod.uid)
     except ClusterError as error:
-        if not (error.absent or isinstance(error, Conflict)):
-            return Wait(f"the request failed: {error}")
-    else:
-        _log.info("evicted pod %s, because it used a replaced credential", pod.name, extra=ctx.log)
-    return Wait("its replacement is starting", now)
+        return None if error.absent or isinstance(error, Conflict) else Wait(f"the request failed: {error}")
+    _log.info("evicted pod %s, because it used a replaced credential", pod.name, extra=ctx.log)
+    about = {"apiVersion": "v1", "kind": POD.kind, "namespace": ref.namespace, "name": pod.name, "uid": pod.uid}
+    message = (
+        f"Evicted by c5c3-orders, because {ref.kind} {ref.name} has replaced the credential in Secret"
+        f' {secret_name(ref.name)}. To opt out, annotate the pod template with {EVICT}: "false".'
+    )
+    with suppress(ClusterError):
+        # The chart for target clusters does not grant this permission.
+        if not ref.cluster or await ctx.order_cluster.may(
+            verb="create", resource=EVENT.plural, namespace=ref.namespace
+        ):
+            await record_event(ctx, about, "CredentialReplaced", message)
+    return None
 
 
 @asynccontextmanager

@@ -309,9 +309,9 @@ networkPolicy:
   openBaoPorts: [8200]
   # The RabbitMQ ports for AMQP and the management API, with and without TLS.
   rabbitMQPorts: [5672, 15672, 5671, 15671]
-  # The ports of Nova, Cinder and Neutron, which the worker needs only to set project quotas. List Keystone's port too,
-  # because the worker logs in there first. Example: `[5000, 8774, 8776, 9696]`.
-  openStackPorts: []
+  # The ports of Keystone, Nova, Cinder and Neutron, at which the worker sets quotas, and checks whether a project is
+  # in use before it deletes it.
+  openStackPorts: [443, 5000, 8774, 8776, 9696]
   # Additional TCP ports to allow, such as the port of a proxy that you configure in `extraEnv`.
   extraEgressPorts: []
   # The NetworkPolicyPeers that may scrape `/metrics`. If empty, all pods in the cluster may do so.

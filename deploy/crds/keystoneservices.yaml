@@ -185,7 +185,8 @@ spec:
                               message: project.name is immutable; delete and re-create the KeystoneService to use another project
                         create:
                           description: >-
-                            If true, the operator creates the project, and deletes it when the order is deleted.
+                            If true, the operator creates the project, and deletes it when the order is deleted, unless
+                            it is in use, another order uses it, or the namespace assignment has retainProjects.
                             Otherwise, the project must already exist and is never deleted.
                           type: boolean
                       x-kubernetes-validations:
@@ -407,6 +408,55 @@ spec:
                 lastHandledResyncAt:
                   description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
+                workloads:
+                  description: >-
+                    The operator's record of the pods that have to be evicted for the delivered credential. The
+                    condition WorkloadsCurrent has the result.
+                  type: object
+                  properties:
+                    credential:
+                      description: The ID, generation or time of issue of the delivered credential.
+                      type: string
+                    previousCredential:
+                      description: The same for the credential that it has replaced.
+                      type: string
+                    deliveredAt:
+                      description: When the credential was delivered.
+                      type: string
+                      format: date-time
+                    staleBefore:
+                      description: A container that started before this time has a replaced credential.
+                      type: string
+                      format: date-time
+                    evictAt:
+                      description: When the evictions begin. Absent once no pod has a replaced credential.
+                      type: string
+                      format: date-time
+                    stalePods:
+                      description: The number of pods with a replaced credential at the last check.
+                      type: integer
+                      format: int64
+                    lastProgressAt:
+                      description: When that number last fell.
+                      type: string
+                      format: date-time
+                    notEvictedPod:
+                      description: The first pod that cannot be evicted.
+                      type: string
+                    waitingSince:
+                      description: Since when each unavailable pod has delayed the evictions, by pod name.
+                      type: object
+                      additionalProperties:
+                        description: One time.
+                        type: string
+                        format: date-time
+                    replicaSets:
+                      description: The ReplicaSets whose evicted pods need a replacement before the next eviction.
+                      type: array
+                      x-kubernetes-list-type: atomic
+                      items:
+                        description: One name.
+                        type: string
                 catalog:
                   description: The state of the catalog entry. Present only if spec.catalog is set.
                   type: object

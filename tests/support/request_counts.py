@@ -17,7 +17,7 @@ EXPECTED = {
     "KeystoneUser": Requests(36, 14, 34),
     "KeystoneRoleAssignment": Requests(28, 13, 33),
     "KeystoneApplicationCredential": Requests(47, 24, 50),
-    "KeystoneService": Requests(76, 24, 76),
+    "KeystoneService": Requests(76, 24, 78),
     "KeystoneCatalogEntry": Requests(46, 8, 30),
     "MariaDBDatabase": Requests(49, 14, 62),
     "RabbitMQVhost": Requests(46, 20, 44),

@@ -189,7 +189,8 @@ class PlaneViews:
         # If the order would be allowed even without a namespace assignment, edits of that assignment do not affect it.
         needs_entry = kind.check_assignment(ref, plane.key, with_namespace_lists(plane, (), allowed)) is not None
         if entry is None or not needs_entry:
-            return [shared]
+            is_retaining = entry and entry.retain_projects and kind.plane and kind.plane.retains_projects
+            return [shared, "retainProjects"] if is_retaining else [shared]
         unread = {"retain_projects", "quotas", "project_quotas"}
         if kind.plane is None or not kind.plane.reads_roles:
             unread |= {"allowed_roles", "allowed_groups"}

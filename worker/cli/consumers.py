@@ -2,9 +2,10 @@
 
 import shlex
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from activities.api.conditions import false_condition_types
 from activities.api.declaration import OrderKind
 from activities.api.gates import ACCESS_REVOKED
 from activities.api.kinds import MARIADB_DATABASE, POD, RABBITMQ_VHOST
@@ -12,9 +13,10 @@ from activities.api.meta import Model
 from activities.api.secret import secret_name
 from activities.api.times import parse_rfc3339
 from activities.clients.errors import ClusterError
+from activities.delivery.secret import DELIVERY_READY
 from activities.kinds.rabbitmqvhost.spec import CONNECTED_USERS, users_from_status
 from activities.workloads import replacements
-from activities.workloads.consumers import Consumer, Owner, Pod, ReplacedSecret, last_write, pods_in
+from activities.workloads.consumers import Consumer, Owner, Pod, ReplacedSecret, pods_in
 from worker.cli.cluster.clients import CliClients, describe_error, is_forbidden
 from worker.cli.cluster.orders import Order, format_time_with_distance
 from worker.cli.output.names import join_truncated
@@ -37,7 +39,13 @@ _WHILE_CONNECTED = "a scheduled rotation keeps it until its last connection clos
 
 
 def replaced_at(order: Order) -> datetime | None:
-    return replacements.replaced_at(order.spec, order.status, order.created)
+    """Returns the time before which a container has received a replaced credential. None without a credential."""
+    replaced = replacements.replaced_at(order.spec, order.status, order.created)
+    progress = replacements.Progress.read(order.status)
+    if replaced and progress:
+        return progress.stale_before
+    # A restart does not help before the new credential is delivered.
+    return None if false_condition_types(order.status, [DELIVERY_READY]) else replaced
 
 
 def deadline_of(order: Order, kind: OrderKind, started: datetime) -> Deadline:
@@ -119,8 +127,7 @@ async def find(clients: CliClients, orders: Sequence[Order]) -> list[StaleWorklo
         if replaced is None:
             continue
         secret = ReplacedSecret(name, order.status.get("secretKeys") or (), replaced)
-        if pods := list(filter(secret.stale_consumer, by_secret.get(name, ()))):
-            secret = replace(secret, written=await last_write(cluster, order.namespace, name))
+        pods = by_secret.get(name, ())
         stale = [(pod.owner, consumer) for pod in pods if (consumer := secret.stale_consumer(pod))]
         oldest: dict[Owner, Consumer] = {}
         for owner, consumer in sorted(stale, key=lambda each: each[1].started):
@@ -142,7 +149,7 @@ def skipped_on(targets: Sequence[str]) -> str:
 
 def _describe_workload(clients: CliClients, order: Order, owner: Owner, consumer: Consumer) -> StaleWorkload:
     deadline = deadline_of(order, clients.registry[order.kind], consumer.started)
-    how = ", through a subPath mount that the kubelet does not update" if consumer.mounted_key else ""
+    how = ", unless it has reloaded the mounted file" if consumer.mounted_keys else ""
     return StaleWorkload(
         kind=owner.kind,
         name=owner.name,

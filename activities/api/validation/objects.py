@@ -72,9 +72,21 @@ _TIME_FIELDS = (
     "olderCredentialDeleteAt", "previousCredentialDeleteAt", "previousPasswordDeleteAt",
 )  # fmt: skip
 
+_WORKLOADS = Fields(
+    {
+        **dict.fromkeys(("credential", "previousCredential"), _TEXT),
+        **dict.fromkeys(("deliveredAt", "staleBefore", "evictAt", "lastProgressAt"), TIME),
+        "stalePods": _COUNT,
+        "notEvictedPod": OBJECT_NAME,
+        "waitingSince": Entries(OBJECT_NAME, TIME, most=25),
+        "replicaSets": Items(OBJECT_NAME, most=25),
+    }
+)
+
 STATUS = Fields(
     {
         "conditions": CONDITIONS,
+        "workloads": _WORKLOADS,
         "observedGeneration": Integer(),
         "connectedUsers": _TEXTS,
         "secretKeys": _TEXTS,
@@ -168,15 +180,16 @@ _SECRET_SOURCE = Fields(
 _CONTAINERS = _named(
     env=_named(value=_ANY_TEXT, valueFrom=Fields({"secretKeyRef": _SECRET_SOURCE})),
     envFrom=Items(Fields({"secretRef": _SECRET_SOURCE}), most=UNLIMITED),
-    volumeMounts=_named(subPath=_ANY_TEXT, subPathExpr=_ANY_TEXT),
+    volumeMounts=_named(subPath=_ANY_TEXT, subPathExpr=_ANY_TEXT, readOnly=Boolean()),
 )
 _PROJECTED = Fields({"sources": Items(Fields({"secret": _SECRET_SOURCE}), most=UNLIMITED)})
-_CONTAINER_STATUSES = _named(state=Fields({"running": Fields({"startedAt": TIME})}))
+_CONTAINER_STATUSES = _named(state=Fields(dict.fromkeys(("running", "terminated"), Fields({"startedAt": TIME}))))
+_OTHER_VOLUMES = dict.fromkeys(("configMap", "downwardAPI", "image"), Fields({}))
 _POD = OBJECT.with_fields(
     spec=Fields(
         {
             **dict.fromkeys(("containers", "initContainers"), _CONTAINERS),
-            "volumes": _named(secret=_SECRET_SOURCE, projected=_PROJECTED),
+            "volumes": _named(secret=_SECRET_SOURCE, projected=_PROJECTED, **_OTHER_VOLUMES),
         }
     ),
     status=Fields(
@@ -188,8 +201,22 @@ _POD = OBJECT.with_fields(
     ),
 )
 _POD_CONTROLLER = OBJECT.with_fields(
-    spec=Fields({"replicas": _COUNT, "minReadySeconds": Integer(0, 2**31)}),
-    status=Fields({"desiredNumberScheduled": _COUNT}),
+    spec=Fields(
+        {
+            "replicas": _COUNT,
+            "minReadySeconds": Integer(0, 2**31),
+            "podManagementPolicy": _OPAQUE,
+            "ordinals": Fields({"start": _COUNT}),
+            "updateStrategy": Fields({"rollingUpdate": Fields({"partition": _COUNT})}),
+        }
+    ),
+    status=Fields(
+        {
+            **dict.fromkeys(("desiredNumberScheduled", "currentNumberScheduled", "updatedNumberScheduled"), _COUNT),
+            **dict.fromkeys(("currentRevision", "updateRevision"), _OPAQUE),
+            "observedGeneration": Integer(),
+        }
+    ),
 )
 
 OBJECTS: Mapping[Kind, Fields] = {

@@ -1,7 +1,6 @@
 """Decides on a KeystoneProject's condition and next writes, from its observed children."""
 
 from dataclasses import replace
-from difflib import get_close_matches
 
 from activities.api.child import Child
 from activities.api.children import ChildManifests, ChildState, Phase
@@ -9,10 +8,8 @@ from activities.api.controlplane import ControlPlane
 from activities.api.decision import (
     Decision,
     Observed,
-    Write,
     WriteOperation,
     mention,
-    patch,
     reference_to,
     write,
 )
@@ -20,7 +17,7 @@ from activities.api.naming import keystone_name_key
 from activities.api.order import OrderRef
 from activities.api.plane_spec import AllowedProject
 from activities.api.verdict import FROZEN_SECONDS, REFRESH_SECONDS, Verdict, not_ready
-from activities.keystone import findings, korc, probing, projects, provisioning, updates
+from activities.keystone import findings, korc, probing, projects, provisioning, retention, updates
 from activities.keystone.child import (
     blocked_decision,
     decide_child,
@@ -29,7 +26,6 @@ from activities.keystone.child import (
     retry_terminal_error,
     set_deletion_policy,
 )
-from activities.keystone.projects import RETENTION_RECORD
 from activities.kinds.keystoneproject import manifests, reasons
 from activities.kinds.keystoneproject.spec import KeystoneProjectSpec, KeystoneProjectStatus
 
@@ -50,29 +46,6 @@ def blocked_project_decision(plane: ControlPlane, state: ChildState, note: str =
 # Decides whether the namespace assignment retains a project, whatever the order's `deletionPolicy` is.
 #
 # The assignment or its ControlPlane may be gone when the order is deleted, so the K-ORC Project records the setting.
-
-
-def is_retained_by_assignment(order: OrderRef, plane: ControlPlane | None, project: Child | None) -> bool:
-    """True if the assignment has `retainProjects`, or had it before the assignment was removed."""
-    entry = plane.assignment(order.namespace, order.cluster) if plane else None
-    if entry is not None:
-        return entry.retain_projects
-    return project is not None and RETENTION_RECORD in project.metadata.annotations
-
-
-def may_be_misspelled(order: OrderRef, plane: ControlPlane | None) -> bool:
-    """True if the assignment has an unknown key that resembles `retainProjects`. A deletion cannot be undone."""
-    entry = plane.assignment(order.namespace, order.cluster) if plane else None
-    keys = [key.lower() for key in entry.unknown_keys] if entry else []
-    return any("retain" in key for key in keys) or bool(get_close_matches("retainprojects", keys, cutoff=0.75))
-
-
-def record_writes(project: Child | None, *, retained: bool) -> tuple[Write, ...]:
-    """Returns the write, if any, that updates the record. It needs no drift check, because it does not wake K-ORC."""
-    if project is None or projects.is_import(project) or retained == (RETENTION_RECORD in project.metadata.annotations):
-        return ()
-    annotations = {RETENTION_RECORD: "true" if retained else None}
-    return (patch(reference_to(project), {"metadata": {"annotations": annotations}}),)
 
 
 # -- existing projects -------------------------------------------------------------------------------------------------
@@ -315,7 +288,7 @@ def decide(order: OrderRef, spec: KeystoneProjectSpec, plane: ControlPlane, obse
     """Returns the order's condition, status and next writes."""
     children = ChildManifests(manifests.marks(order), plane)
     live = manifests.live_project(children, observed)
-    retained = is_retained_by_assignment(order, plane, live)
+    retained = retention.is_retained_by_assignment(order, plane, live)
     if retained:
         spec = spec.model_copy(update={"deletion_policy": "Retain"})
     decision = _decide(order, spec, children, live, observed, retained=retained)
@@ -324,7 +297,7 @@ def decide(order: OrderRef, spec: KeystoneProjectSpec, plane: ControlPlane, obse
         # because K-ORC no longer updates the project.
         return replace(decision, writes=(set_deletion_policy(live, retain=True), *decision.writes))
     # Write the record in a round of its own, because the other writes may require an unchanged child.
-    return replace(decision, writes=record_writes(live, retained=retained) or decision.writes)
+    return replace(decision, writes=retention.record_writes(order, plane, live) or decision.writes)
 
 
 def _decide(

@@ -11,29 +11,23 @@ from functools import partial
 from activities.api.child import Child
 from activities.api.concurrency import run_concurrently
 from activities.api.controlplane import parse_plane_for_namespace
-from activities.api.decision import Decision, Observed, parse_child
-from activities.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_PROJECT, SECRET
+from activities.api.decision import Decision, parse_child
+from activities.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_PROJECT
 from activities.api.naming import CLAIMS
 from activities.api.payloads import StepInput
-from activities.api.plane_spec import QuotaUsage
-from activities.api.secret import decode_value
 from activities.clients.errors import OpenStackError
-from activities.clients.openstack.sessions import AdminCredential, AdminSession
+from activities.clients.openstack.sessions import AdminSession
 from activities.engine import claims
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
 from activities.engine.steps import platform_step, step
 from activities.keystone import projects
-from activities.keystone.logins.clouds import CACERT, DOCUMENT
-from activities.keystone.steps.logins import read_keystone_ca
+from activities.keystone.steps.projects import OPENSTACK_SECONDS, read_admin_credential, read_quotas, record_retention
 from activities.kinds.keystoneproject import kind, manifests, quotas
-from activities.kinds.keystoneproject.decide import decide, is_retained_by_assignment, record_writes
+from activities.kinds.keystoneproject.decide import decide
 from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 
 _log = logging.getLogger(__name__)
-
-OPENSTACK_SECONDS = 8.0
-"""How long a step waits for Keystone and the services in total. The write guard allows more."""
 
 
 @step(kind.KIND, kind.PROJECT_READY, "provision project for {order}")
@@ -124,15 +118,7 @@ def _has_platform_rules(inputs: StepInput) -> bool:
 @platform_step(kind.KIND, kind.QUOTAS_READY, "apply the assignment to {order}", applies=_has_platform_rules)
 async def apply_project_rules(ctx: StepContext) -> Decision:
     """Records `retainProjects` and sets the quotas, for an order whose own steps do not get that far."""
-
-    def record_retention(observed: Observed) -> Decision:
-        project = manifests.live_project(ctx.children, observed)
-        retained = is_retained_by_assignment(ctx.inputs.ref, ctx.plane, project)
-        return Decision(verdict=quotas.WAITING, writes=record_writes(project, retained=retained))
-
-    async with await ctx.projection() as projection:
-        await projection.get(ctx.children.child(KORC_PROJECT, manifests.PROJECT))
-        decision = await projection.drive(record_retention)
+    decision = await record_retention(ctx, quotas.WAITING)
     # Do not log in with an admin credential that is not ready, because Keystone could lock the admin out.
     return decision if kind.KIND.check_gates(ctx.plane) else await set_quotas(ctx)
 
@@ -146,7 +132,7 @@ async def _send_quotas(
     # Check the write guard now, so that an obsolete step does not log in.
     await ctx.writer.check()
     try:
-        session = await ctx.openstack.log_in(await _read_admin_credential(ctx), deadline)
+        session = await ctx.openstack.log_in(await read_admin_credential(ctx), deadline)
     except OpenStackError as error:
         return plan.same_response(quotas.Response(error=str(error), sent=False))
     await projection.drive(plan.decide_before_sending)
@@ -206,34 +192,3 @@ async def _lower_to_usage(
         error = f"{refusal.error}. The limit is {limit} for now, and follows the usage down"
         return replace(refusal, error=error, limits={key: limit})
     return refusal
-
-
-async def read_quotas(
-    ctx: StepContext, project_id: str, urls: Mapping[str, str], deadline: float
-) -> dict[str, Mapping[str, QuotaUsage] | str]:
-    """Returns the project's quotas in each of these services, or the error with which reading them has failed."""
-    try:
-        session = await ctx.openstack.log_in(await _read_admin_credential(ctx), deadline)
-    except OpenStackError as error:
-        return dict.fromkeys(urls, str(error))
-
-    async def read(service: str) -> Mapping[str, QuotaUsage] | str:
-        try:
-            return await ctx.openstack.read_quotas(session, service, urls[service], project_id, deadline)
-        except OpenStackError as error:
-            return str(error)
-
-    return dict(zip(urls, await run_concurrently(*map(read, urls)), strict=True))
-
-
-async def _read_admin_credential(ctx: StepContext) -> AdminCredential:
-    """Reads the credential with which K-ORC writes, because an edited one is not verified yet."""
-    plane = ctx.plane
-    secret = await ctx.management.get(SECRET, plane.namespace, plane.managed_cred_ref["secretName"])
-    return AdminCredential(
-        plane=plane.key,
-        clouds_yaml=decode_value(secret, DOCUMENT),
-        cloud_name=plane.cloud_name,
-        ca_pem=await read_keystone_ca(ctx) or decode_value(secret, CACERT),
-        verified_since=plane.admin_credential_ready_since,
-    )

@@ -77,6 +77,7 @@ KIND = OrderKind(
     plane=replace(
         FOR_LOGINS,
         check_assignment=gates.check_registration_allowed,
+        retains_projects=True,
         awaits={
             AwaitedDependency.NAME: (reasons.SERVICE_COLLISION, reasons.ACCOUNT_COLLISION),
             AwaitedDependency.STORE: (reasons.STORE_NOT_READY,),
@@ -99,7 +100,7 @@ KIND = OrderKind(
     ),
     removal=Removal(
         "remove_registration",
-        deletes="its user, its catalog entry, and the project if the order created it",
+        deletes="its user, its catalog entry, and a project that the order created, unless that is in use",
         when_frozen=True,
     ),
     rotation=ROTATION,

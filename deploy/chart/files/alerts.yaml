@@ -209,6 +209,17 @@ groups:
             WorkloadsCurrent condition has the cause.
           runbook_url: docs/runbook.md#c5c3podnotevicted
 
+      - alert: C5C3OrphansAboutToBeRevoked
+        expr: max by (cluster) (c5c3_namespaces_with_pending_orphans) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $value }} namespaces on cluster {{ $labels.cluster }} have lost orders whose access is about to be revoked.'
+          description: >-
+            The operator revokes the access of an order ten minutes after it has disappeared without a teardown. During
+            a restore, pause the ControlPlane to prevent that.
+          runbook_url: docs/runbook.md#c5c3orphansabouttoberevoked
+
       - alert: C5C3OrphansNotRevoked
         expr: max by (cluster) (c5c3_namespaces_with_unrevoked_orphans) > 0
         for: 2m

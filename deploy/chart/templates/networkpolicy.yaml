@@ -51,7 +51,7 @@ spec:
         {{- end }}
 {{- with $policy.openStackPorts }}
 ---
-# Lets the worker log in to Keystone, and set quotas in Nova, Cinder and Neutron.
+# Lets the worker log in to Keystone, and set quotas and read usage in Nova, Cinder and Neutron.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -527,7 +527,7 @@ spec:
                         type: boolean
                       retainProjects:
                         description: >-
-                          If true, a project that a KeystoneProject in the namespace has created stays in Keystone when
+                          If true, a project that an order in the namespace has created stays in Keystone when
                           the order is deleted, whatever its deletionPolicy is. CobaltCore's CRD does not have this
                           field.
                         type: boolean

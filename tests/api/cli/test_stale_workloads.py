@@ -34,7 +34,7 @@ async def run_pod(world: World, name: str, volume: dict, *, started=-5, sidecar=
     await world.admin.patch(POD, world.order_ns, name, {"status": status}, sub="status")
 
 
-async def test_doctor_and_explain_name_each_pod_with_a_sub_path_mount_of_a_replaced_credential(world: World) -> None:
+async def test_doctor_and_explain_name_each_pod_that_mounts_a_replaced_credential(world: World) -> None:
     namespace = world.order_ns
     spec = {"controlPlaneRef": {"name": "cp", "namespace": world.plane_ns}}
     await world.admin.create(KEYSTONE_USER, {"metadata": {"name": "app", "namespace": namespace}, "spec": spec})
@@ -50,6 +50,11 @@ async def test_doctor_and_explain_name_each_pod_with_a_sub_path_mount_of_a_repla
 
     checks = (await cli(world, f"doctor -n {namespace} -o json")).json["checks"]
     warned = [check["text"].split()[1] for check in checks if (check["area"], check["state"]) == ("workloads", "warn")]
-    assert sorted(warned) == [f"{namespace}/{name}" for name in ("file", "projected", "sidecar")]
+    assert sorted(warned) == [f"{namespace}/{name}" for name in ("file", "projected", "sidecar", "whole-volume")]
     explained = (await cli(world, f"explain keystoneuser/app -n {namespace} -o json")).json
-    assert sorted(each["name"] for each in explained["staleWorkloads"]) == ["file", "projected", "sidecar"]
+    assert sorted(each["name"] for each in explained["staleWorkloads"]) == [
+        "file",
+        "projected",
+        "sidecar",
+        "whole-volume",
+    ]

@@ -1,6 +1,7 @@
 """The access of an order ends by itself after its finalizer was removed, and never during a documented procedure."""
 
 import asyncio
+from contextlib import AsyncExitStack
 from functools import partial
 
 import pytest
@@ -13,6 +14,7 @@ from tests.support.command_line import run
 from tests.support.pages import blocks_under
 from tests.support.stack.lockouts import whole_tenant
 from tests.support.stack.people import editor
+from tests.support.stack.previews import restoring_assignments, set_assignments
 from tests.support.stack.reused_names import deleted, preview, ready, rejected, strip
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import LEASES, TARGET, until
@@ -76,6 +78,43 @@ async def test_later_namespace_on_a_target_cluster_does_not_restore_the_access(r
         assert await it.team.credential.logs_in()
         await deleted(*it.team.orders)
         assert (await it.keystone_ids(), await lockouts(real_stack)) == ([], [])
+
+
+async def test_frozen_orders_in_a_later_namespace_keep_no_access_alive(real_stack, tmp_path):
+    async with preview(real_stack) as it:
+        await it.team.ready()
+        delivered = [(order, await order.delivered()) for order in (it.team.user, it.team.credential)]
+        await strip(*it.team.orders)
+        await it.replace()
+        commands = await rejected(*it.team.orders)
+        async with impatient_watcher(real_stack):
+            for order, values in delivered:
+                await until(partial(order.logs_in, values), lambda token: not token, 20)
+            await Shell(real_stack, tmp_path).run("\n".join(commands))
+            await ready(*it.team.orders)
+            assert await it.team.credential.logs_in()
+            await deleted(*it.team.orders)
+
+
+async def test_slow_restore_does_not_cut_off_its_last_namespaces(real_stack):
+    async with AsyncExitStack() as stack:
+        previews = [await stack.enter_async_context(preview(real_stack)) for _ in range(3)]
+        # A prefix would count as one namespace.
+        before = await stack.enter_async_context(restoring_assignments(real_stack))
+        entries = [each for each in before if each["namespace"] != "pr-*"]
+        await set_assignments(real_stack, [*entries, *({"namespace": it.name} for it in previews)])
+        users = [it.team.user for it in previews]
+        await ready(*users)
+        passwords = [await user.delivered() for user in users]
+        await strip(*users)
+        async with watcher_with(real_stack, C5C3_ORPHAN_SECONDS=str(4 * GRACE)):
+            await asyncio.sleep(5 * GRACE)
+            await ready(users[0])
+            await asyncio.sleep(GRACE)
+            assert await lockouts(real_stack) == []
+            await ready(*users[1:])
+        assert all([await user.logs_in(password) for user, password in zip(users, passwords, strict=True)])
+        await deleted(*users)
 
 
 async def test_order_that_returns_paused_is_not_advised_to_undo_a_namespaces_revocation(real_stack, tmp_path):

@@ -7,7 +7,7 @@ from activities.api.payloads import StepInput
 from activities.api.times import rfc3339
 from activities.api.verdict import Outcome
 from activities.workloads import replacements
-from activities.workloads.replacements import EvictionResult, Replacement
+from activities.workloads.replacements import EvictionResult, Progress
 from tests.support.flows.databases import DatabaseWorld, FakeDatabase, delivered
 from tests.support.waiting import until
 
@@ -28,8 +28,10 @@ class RefreshedDatabase(FakeDatabase):
         return Outcome(verdicts=(delivered(),), fields=fields)
 
     async def evict_pods(self, inputs: StepInput) -> EvictionResult:
-        replacement = Replacement(self._world.refreshed_at, None)
-        return EvictionResult(verdict=replacement.verdict(replacements.CURRENT, "No running pod uses {}."))
+        progress = Progress.read(inputs.order.status)
+        return EvictionResult(
+            progress=progress.finished(), verdict=progress.verdict(replacements.CURRENT, "None uses {}.")
+        )
 
 
 async def test_pods_are_checked_once_and_without_a_signal_twelve_hours_after_the_daily_refresh(serve):
@@ -48,6 +50,6 @@ async def test_pods_are_checked_once_and_without_a_signal_twelve_hours_after_the
         assert world.count("evict_pods") == 1
 
         await flow.pass_time(minutes=20)
-        await until(lambda: rfc3339(world.refreshed_at) in world.condition("WorkloadsCurrent")["message"])
+        await until(lambda: world.count("evict_pods") == 2)
         await flow.pass_time(hours=11)
         assert world.count("evict_pods") == 2

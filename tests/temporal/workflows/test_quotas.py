@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 from activities.api.payloads import RemovalOutcome
 from activities.api.verdict import Verdict, not_ready
 from activities.clients.errors import ClusterError
+from tests.support.flows.annotations import RESYNC, reconciled
 from tests.support.flows.tenants import QuotaWorld
 from tests.support.waiting import until
 
@@ -64,3 +65,14 @@ async def test_condition_stays_during_an_error_and_a_blocked_deletion(serve):
         await until(lambda: world.reasons[0] == "ReferencedByRoleAssignments")
         assert world.reasons[1] == "Done"
         assert world.live["status"]["quotas"] == world.quotas
+
+
+async def test_resync_annotation_reads_the_quotas_at_most_once_a_minute_and_is_not_lost(serve):
+    world = QuotaWorld("flooded")
+    async with serve(world) as flow:
+        await reconciled(flow)
+        for number in range(5):
+            await reconciled(flow, **{RESYNC: str(number)})
+        assert world.live["status"]["lastHandledResyncAt"] == "0"
+        await flow.pass_time(minutes=1, seconds=1)
+        await until(lambda: world.live["status"]["lastHandledResyncAt"] == "4")

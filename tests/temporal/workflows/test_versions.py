@@ -162,6 +162,25 @@ async def test_run_of_another_build_is_terminated_and_counts_as_no_failure(rollo
     await flow.stop()
 
 
+async def test_resync_that_wakes_a_run_of_another_build_reaches_the_next_run(rollout, monkeypatch):
+    flow, world = rollout.flow, rollout.world
+    settings = WorkerSettings(task_queue=rollout.queue)
+    async with assembly.build(rollout.env.client, settings, FIRST, world.activities()):
+        await flow.send_signal()
+        await flow.settled()
+    monkeypatch.setattr(assembly, "build_id", lambda: "later")
+
+    async def signals():
+        return [event.workflow_execution_signaled_event_attributes.signal_name for event in await flow.events()]
+
+    async with assembly.build(rollout.env.client, settings, FIRST, world.activities()):
+        await flow.handle.signal("resync")
+        await until(flow.handle.describe, lambda run: run.status == WorkflowExecutionStatus.TERMINATED)
+        await flow.send_signal()
+        await until(signals, lambda names: "resync" in names)
+    await flow.stop()
+
+
 async def test_teardown_of_a_vanished_order_is_finished_by_another_build(rollout, monkeypatch):
     flow, world = rollout.flow, rollout.world
     settings = WorkerSettings(task_queue=rollout.queue)

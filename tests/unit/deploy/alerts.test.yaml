@@ -61,6 +61,7 @@ tests:
       - {series: 'c5c3_oldest_due_rotation_age_seconds{kind="KeystoneUser",reason="Paused"}', values: 900000+60x60}
       - {series: 'c5c3_children_without_order{kind="Project"}', values: '0 0 3 3 0x56'}
       - {series: 'c5c3_namespaces_with_unrevoked_orphans{cluster="edge"}', values: '0 0 3 0x57'}
+      - {series: 'c5c3_namespaces_with_pending_orphans{cluster="edge"}', values: '0 0 1 0x57'}
       - {series: 'c5c3_orders{kind="KeystoneService",ready="False",reason="WaitingForCatalog"}', values: 3x60}
       - {series: 'c5c3_openbao_request_duration_seconds_count{method="GET",code="200"}', values: 0+6x60}
       - {series: 'c5c3_openbao_request_duration_seconds_count{method="GET",code="none"}', values: 0+1x60}
@@ -82,6 +83,7 @@ tests:
       - {eval_time: 50m, alertname: C5C3TeardownStuck, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3ChildrenWithoutOrder, exp_alerts: []}
       - {eval_time: 3m, alertname: C5C3OrphansNotRevoked, exp_alerts: []}
+      - {eval_time: 3m, alertname: C5C3OrphansAboutToBeRevoked, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3PodNotEvicted, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3OpenBaoUnreachable, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3ErrorRateHigh, exp_alerts: []}
@@ -226,6 +228,7 @@ tests:
       - {series: 'c5c3_children_without_order{kind="User"}', values: 2x60}
       - {series: 'c5c3_unevicted_pod{order="MariaDBDatabase:shop/db",workload_pod="web-0"}', values: 1x60}
       - {series: 'c5c3_namespaces_with_unrevoked_orphans{cluster="edge"}', values: 4x60}
+      - {series: 'c5c3_namespaces_with_pending_orphans{cluster="lab"}', values: 2x60}
       - {series: 'c5c3_orders{kind="MariaDBDatabase",reason="CredentialRefreshOverdue"}', values: 3x60}
       - {series: 'c5c3_children_without_order{kind="Project"}', values: 0x60}
       - {series: 'c5c3_openbao_request_duration_seconds_count{method="POST",code="none"}', values: 0+2x60}
@@ -313,6 +316,14 @@ tests:
               summary: Pod web-0 still uses a replaced credential of MariaDBDatabase:shop/db.
               description: The operator cannot evict the pod, which fails once that credential has expired or is revoked. The order's WorkloadsCurrent condition has the cause.
               runbook_url: docs/runbook.md#c5c3podnotevicted
+      - eval_time: 3m
+        alertname: C5C3OrphansAboutToBeRevoked
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: lab}
+            exp_annotations:
+              summary: 2 namespaces on cluster lab have lost orders whose access is about to be revoked.
+              description: The operator revokes the access of an order ten minutes after it has disappeared without a teardown. During a restore, pause the ControlPlane to prevent that.
+              runbook_url: docs/runbook.md#c5c3orphansabouttoberevoked
       - eval_time: 3m
         alertname: C5C3OrphansNotRevoked
         exp_alerts:

@@ -5,8 +5,8 @@ from pathlib import Path
 from tests.support.upgrades.installing import PREVIOUS
 from tests.unit.interface.interface import interface
 
-NEW_TYPES = set()
-"""The types that the previous release lacks. For each, `tests/prove/test_upgrade.py` has a rollback with open runs."""
+NEW_TYPES = {("activity", "apply_service_rules")}
+"""The types that the previous release lacks. Its workers fail them, so no status may depend on their first attempts."""
 RELEASED = set((Path(__file__).with_name("releases") / f"{PREVIOUS}.txt").read_text().splitlines())
 
 

@@ -16,6 +16,7 @@ from activities.lockout.steps import LockoutEnforcer, LockoutPassRunner
 from tests.support.registry import REGISTRY
 from tests.support.stories import targets
 from tests.support.stories.edge_team import ANN, BOB, team_test
+from tests.support.stories.handover_command import hand_over
 from tests.support.stories.sample_orders import ORDERS, service
 from tests.support.stories.snapshots import run_begun
 from tests.support.stories.story import Story, ready
@@ -128,13 +129,149 @@ async def test_order_in_a_later_namespace_does_not_restore_the_access(story):
     async with watched(story):
         await story.strip(ref)
         await after_the_grace_period(story)
-        uid = (await story.admin.get(NAMESPACE, None, ref.namespace))["metadata"]["uid"]
-        await story.admin.delete(NAMESPACE, None, ref.namespace, uid)
-        await story.admin.create(NAMESPACE, {"metadata": {"name": ref.namespace}})
+        await replace_namespace(story, ref.namespace)
         await put_back(story, order)
         await passes(story)
         assert "hand-over" in str((await story.world.live(ref))["status"])
         assert not is_enabled(story, "one-user")
+
+
+async def replace_namespace(story, name):
+    uid = (await story.admin.get(NAMESPACE, None, name))["metadata"]["uid"]
+    await story.admin.delete(NAMESPACE, None, name, uid)
+    await story.admin.create(NAMESPACE, {"metadata": {"name": name}})
+
+
+@pytest.mark.parametrize("kind", WITH_ACCESS)
+def test_order_in_a_later_namespace_does_not_keep_the_access_alive_until_the_handover(kind):
+    story_type, place = ORDERS[kind]
+
+    async def test(story):
+        allow_orphans(story)
+        others = access(story)
+        ref = await place(story)
+        await story.turns(14)
+        order, own = await story.world.live(ref), access(story) - others
+        async with watched(story) as engine:
+            await story.strip(ref)
+            await replace_namespace(story, ref.namespace)
+            await put_back(story, order)
+            await story.turns(4)
+            await asyncio.sleep(120)
+            assert (engine.snapshot().pending_orphans, await lockouts(story)) == ({"": 1}, [])
+            await after_the_grace_period(story)
+            assert access(story) == others | {each for each in own if each.startswith("Endpoint")}
+
+            await hand_over(story, ref.namespace)
+            await passes(story, 50)
+        assert ready(await story.world.live(ref))
+        assert (len(access(story) - others), await lockouts(story)) == (len(own), [])
+
+    run_begun(story_type, test)
+
+
+@pytest.mark.parametrize("is_readable", [True, False])
+@story_test
+async def test_order_keeps_its_access_unless_its_namespace_is_known_to_be_another(story, is_readable):
+    """The order returns paused, so it is not Ready, and the record still names its predecessor."""
+    ref = await ORDERS[USER][1](story)
+    await story.turns(14)
+    order, before, get = await story.world.live(ref), access(story), story.admin.get
+
+    async def forbidden(kind, *where):
+        if kind == NAMESPACE:
+            raise ClusterError("reading", 403, "Forbidden", "")
+        return await get(kind, *where)
+
+    await story.strip(ref)
+    if not is_readable:
+        await replace_namespace(story, ref.namespace)
+        story.admin.get = forbidden
+    await put_back(story, order)
+    await story.world.annotate(ref, PAUSED, "true")
+    async with watched(story) as engine:
+        await request(story, ref)
+        await passes(story)
+        await after_the_grace_period(story)
+        assert (access(story), engine.snapshot().pending_orphans) == (before, {})
+
+
+@story_test
+async def test_order_of_a_control_plane_in_another_namespace_does_not_keep_the_access_alive(story):
+    ref = story.part("one", "user")
+    order = await story.world.live(ref)
+    async with watched(story):
+        await story.strip(ref)
+        await put_back(story, {**order, "spec": {"controlPlaneRef": {"name": "cp", "namespace": "elsewhere"}}})
+        await after_the_grace_period(story)
+        assert not is_enabled(story, "one-user")
+
+
+async def users_in_namespaces(story, count, entries=None):
+    refs = [OrderRef(kind=USER, cluster="", namespace=f"pr-{number}", name=f"ci-{number}") for number in range(count)]
+    names = entries or [ref.namespace for ref in refs]
+    await story.edit_plane(namespaceAssignments=[{"namespace": name} for name in names])
+    for ref in refs:
+        await story.admin.create(NAMESPACE, {"metadata": {"name": ref.namespace}})
+        await story.order(ref)
+    await targets.turns(story, *refs, count=10)
+    return refs
+
+
+@pytest.mark.parametrize("are_namespaces_new", [False, True])
+@story_test
+async def test_slow_restore_gives_its_last_namespaces_ten_more_minutes_and_an_alert(story, are_namespaces_new):
+    refs = await users_in_namespaces(story, 4)
+    orders = [await story.world.live(ref) for ref in refs]
+    async with watched(story) as engine:
+        for ref, order in zip(refs, orders, strict=True):
+            await story.strip(ref)
+            if are_namespaces_new:
+                await replace_namespace(story, ref.namespace)
+                await put_back(story, order)
+        await targets.turns(story, *refs, count=2)
+        for ref, order in zip(refs[:3], orders, strict=False):
+            await asyncio.sleep(900 if ref != refs[2] else 480)
+            assert await lockouts(story) == []
+            await (hand_over(story, ref.namespace) if are_namespaces_new else put_back(story, order))
+            await targets.turns(story, ref, count=4)
+        await asyncio.sleep(30)
+        assert (engine.snapshot().pending_orphans, engine.snapshot().unrevoked_orphans) == ({"": 1}, {})
+        await after_the_grace_period(story)
+        assert [is_enabled(story, ref.name) for ref in refs] == [True, True, True, False]
+
+
+@team_test
+async def test_renamed_cluster_loses_no_access(story):
+    targets.register(story, renamed=story.world.target).renamed("renamed", "edge-1")
+    await targets.assign(story, "renamed")
+    before = access(story)
+    await request(story, ANN.model_copy(update={"cluster": "renamed"}))
+    await request(story, BOB)
+    await passes(story)
+    assert (access(story), await lockouts(story)) == (before, [])
+
+
+@pytest.mark.parametrize("has_records", [False, True], ids=["migration", "reinstallation"])
+@story_test
+async def test_orders_that_return_before_their_control_plane_is_unpaused_lose_no_access(story, has_records):
+    """CobaltCore's operator leaves no records."""
+    orders, before = [await story.world.live(ref) for ref in story.refs("one")], access(story)
+    await story.admin.patch(CONTROL_PLANE, story.plane, "cp", {"metadata": {"annotations": {PAUSED: "true"}}})
+    for ref in story.refs("one"):
+        await story.strip(ref)
+    for lease in [] if has_records else await story.world.leases():
+        await story.admin.delete(LEASE, story.plane, lease["metadata"]["name"], lease["metadata"]["uid"])
+    async with watched(story):
+        await asyncio.sleep(3600)
+        for order in orders:
+            await put_back(story, order)
+        await story.admin.patch(CONTROL_PLANE, story.plane, "cp", {"metadata": {"annotations": {PAUSED: None}}})
+        # No worker runs yet, so the orders have no status.
+        await asyncio.sleep(1200)
+        assert await lockouts(story) == []
+        await passes(story, 30)
+    assert access(story) == before
 
 
 @story_test
@@ -175,17 +312,12 @@ async def test_paused_control_plane_stops_the_lockout_and_restarts_the_grace_per
         assert not is_enabled(story, "one-user")
 
 
-@pytest.mark.parametrize(("entries", "is_withheld"), [(["pr-1", "pr-2", "pr-3"], True), (["pr-*"], False)])
+@pytest.mark.parametrize(("entries", "is_withheld"), [(None, True), (["pr-*"], False)])
 @story_test
 async def test_orphans_in_three_namespaces_raise_an_alert_instead_unless_one_prefix_assigns_them(
     story, entries, is_withheld
 ):
-    await story.edit_plane(namespaceAssignments=[{"namespace": name} for name in entries])
-    refs = [OrderRef(kind=USER, cluster="", namespace=f"pr-{number}", name=f"ci-{number}") for number in (1, 2, 3)]
-    for ref in refs:
-        await story.admin.create(NAMESPACE, {"metadata": {"name": ref.namespace}})
-        await story.order(ref)
-    await targets.turns(story, *refs, count=10)
+    refs = await users_in_namespaces(story, 3, entries)
     async with watched(story) as engine:
         for ref in refs:
             await story.strip(ref)

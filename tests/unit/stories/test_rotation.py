@@ -7,6 +7,7 @@ import pytest
 
 from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
 from activities.clients.errors import ClusterError
+from activities.keystone.revocation import LOGIN
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.rotation import KINDS, account, generation, holder, logs_in, rotate
 from tests.support.stories.story import ready
@@ -166,6 +167,11 @@ async def test_password_is_rotated_although_korc_does_not_finish_its_work_as_the
         story.admin.lacks.add(KORC_APPLICATION_CREDENTIAL)
     await story.world.reconcile(story.part("one", "user"))
     assert await has_next_password(story)
+    login = await story.admin.get(SECRET, story.plane, prefix(story.part("one", "credential")) + LOGIN)
+    assert "clouds.yaml" not in login["data"], "K-ORC would send the old password when it resumes"
+    story.admin.lacks.clear()
+    await story.turns(16, 1)
+    assert (+story.keystone.wrong_passwords, await generation(story, story.part("one", "credential"))) == ({}, 2)
 
 
 @story_test

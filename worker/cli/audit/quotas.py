@@ -14,7 +14,7 @@ from activities.clients.errors import OpenStackError
 from activities.clients.openstack.connection import ProjectQuotas, get_quotas
 from activities.keystone import adoption, projects
 from worker.cli.audit.inventory import AuditFinding, ComparisonResult, Inventory, OwnedChild, Problem
-from worker.cli.keystone import login
+from worker.cli.keystone import ca_bundle, login
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.lists import for_each
 from worker.cli.output.names import qualified_namespace
@@ -49,7 +49,7 @@ def audit_quotas(cloud: AdminCloud, plane: ControlPlane, managed: list[ManagedPr
     session, access = login.connect(cloud)
     with closing(session.session):
         token = str(access.auth_token)
-    ca_pem = Path(cloud.ca_file).read_text() if Path(cloud.ca_file).is_file() else ""
+    ca_pem = Path(ca_bundle.for_openssl(cloud.ca_file)).read_text() if Path(cloud.ca_file).is_file() else ""
     result = ComparisonResult()
     limits: dict[str, QuotaValues] = {project.owned.child.status.id: {} for project in managed}
     for service, url in plane.spec.quota_endpoints.by_service.items():

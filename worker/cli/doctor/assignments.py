@@ -10,7 +10,10 @@ from typing import NamedTuple
 from pydantic import BaseModel
 
 from activities.api.controlplane import REFERENCE_FINALIZER, ControlPlane, parse_plane, parse_plane_without_entries
+from activities.api.decision import parse_child
+from activities.api.kinds import KEYSTONE_PROJECT, KEYSTONE_SERVICE, KORC_PROJECT
 from activities.api.meta import Model
+from activities.api.naming import order_from_labels
 from activities.api.plane_spec import (
     AllowedProject,
     AssignmentFields,
@@ -22,6 +25,7 @@ from activities.api.plane_spec import (
 )
 from activities.api.prefixes import is_prefix
 from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import Clusters
 from activities.keystone import projects
 from activities.keystone.projects import quotas_of_project
 from worker.cli.arguments import QUOTA_SERVICES, similar_quota_service
@@ -251,6 +255,29 @@ def _missing_urls(plane: ControlPlane) -> list[Check]:
 def _suspicious_urls(plane: ControlPlane) -> list[Check]:
     mistakes = assignments.mistakes(plane, QUOTA_SERVICES)
     return [warn(AREA, f"{plane.key}: {text}", remedy) for text, remedy in mistakes]
+
+
+async def check_usage_urls(clusters: Clusters, plane: ControlPlane) -> list[Check]:
+    """Warns if the plane's orders have created projects, which would be deleted even while they are in use."""
+    if plane.spec.quota_endpoints.by_service:
+        return []
+    listed = await clusters.management.list(KORC_PROJECT, plane.namespace)
+    children = (parse_child(KORC_PROJECT, raw) for raw in listed["items"])
+    kinds = (KEYSTONE_PROJECT.kind, KEYSTONE_SERVICE.kind)
+    ordered = (child for child in children if any(order_from_labels(kind, child.metadata.labels) for kind in kinds))
+    if all(map(projects.is_import, ordered)):
+        return []
+    text = (
+        f"{plane.key}: deleting an order deletes its project even if that has servers, volumes or networks, because"
+        " spec.quotaEndpoints has no URL at which to check"
+    )
+    # The CRD rejects the placeholder, so the command sends no token anywhere if it is pasted unchanged.
+    command = assignments.patch_command(plane, dict.fromkeys(QUOTA_SERVICES, "URL"))
+    remedy = (
+        "replace each URL with the address of Nova (with /v2.1), Cinder (with /v3) and Neutron, which receive the"
+        f" admin's token. Leave out a service that your cloud lacks: {command}"
+    )
+    return [warn(AREA, text, remedy)]
 
 
 async def project_checks(management: Cluster, planes: Sequence[ControlPlane]) -> list[Check]:

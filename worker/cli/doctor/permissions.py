@@ -10,7 +10,7 @@ import yaml
 
 from activities.api.kinds import CLUSTER_SECRET_STORE, DATABASE, KORC_GROUP, SECRET_STORE, VAULT_DYNAMIC_SECRET, Kind
 from activities.clients.errors import ClusterError
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import ACCESS_REVIEW, Cluster, Object
 from worker.cli import FILES
 from worker.cli.cluster.clients import CommandLineSettings
 from worker.cli.cluster.reads import in_batches
@@ -31,7 +31,6 @@ _SYSTEM = "c5c3-system"
 _OURS = "c5c3.io"
 _KEYSTONE = "c5c3-operator-keystone"
 """The role of deploy/rbac/target.yaml that is needed beside a Keystone alone."""
-_SELF = Kind("authorization.k8s.io", "v1", "selfsubjectaccessreviews", "SelfSubjectAccessReview")
 _SUBJECT = Kind("authorization.k8s.io", "v1", "subjectaccessreviews", "SubjectAccessReview")
 
 
@@ -199,9 +198,7 @@ async def _namespace_deletion(area: str, cluster: Cluster, namespace: str) -> li
 
     The operator cannot read admission policies, so this checks the cluster-wide permission that is installed with them.
     """
-    attributes = {**Permission("", "namespaces", "get").attributes, "name": namespace}
-    answer = await cluster.create(_SELF, {"metadata": {}, "spec": {"resourceAttributes": attributes}})
-    if answer["status"].get("allowed"):
+    if await cluster.may(resource="namespaces", verb="get", name=namespace):
         return []
     text = f"deleting a namespace on {cluster.name} removes the operator's access before its orders are torn down"
     remedy = f"upgrade the chart target-cluster-access on {cluster.name}. Until then, delete the orders first"
@@ -225,7 +222,7 @@ async def check_permissions(
 
     async def may(permission: Permission) -> bool:
         spec = {**(subject or {}), "resourceAttributes": permission.attributes}
-        answer = await cluster.create(_SUBJECT if subject else _SELF, {"metadata": {}, "spec": spec})
+        answer = await cluster.create(_SUBJECT if subject else ACCESS_REVIEW, {"metadata": {}, "spec": spec})
         return bool(answer["status"].get("allowed"))
 
     try:

@@ -61,6 +61,7 @@ async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
         _check_ca_bundle_sizes,
         _check_database,
         _check_prefixes,
+        doctor_assignments.check_usage_urls,
     )
     raws = {"{namespace}/{name}".format_map(raw["metadata"]): raw for raw in listed}
     pending = [(part(clusters, plane), plane.key) for plane in planes for part in parts]

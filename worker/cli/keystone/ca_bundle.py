@@ -5,8 +5,10 @@ large for that. So one request goes to each address that K-ORC uses, the login's
 the chain that it has verified. The part of that chain that came from the bundle is kept.
 """
 
+import atexit
 import re
 import ssl
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -15,13 +17,16 @@ import requests
 from requests.utils import DEFAULT_CA_BUNDLE_PATH
 
 from activities.clients import text_files
+from activities.clients.keyfile import anonymous_file
 from activities.clients.openstack.authentication import VerifyingAdapter
 from worker.cli.output.errors import CommandError, print_stderr
 
 MOST_BYTES = 128 * 1024 - len("cacert=\0")
 """Linux does not start a process that has a longer environment variable."""
-_PEM = re.compile(rb"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
+_PEM = re.compile(r"-----BEGIN (?:TRUSTED )?CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END (?:TRUSTED )?CERTIFICATE-----")
 _SECONDS = 10
+_copies = ExitStack()
+atexit.register(_copies.close)
 
 
 @dataclass(frozen=True)
@@ -35,15 +40,19 @@ class CaBundle:
 def check(path: str) -> None:
     """Raises CommandError unless the path is a bundle, or a folder of certificates."""
     try:
-        if Path(path).is_dir():
-            return
-        # Read the file only to enforce the size limit, because OpenSSL has none.
-        text_files.read(path)
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(path)
-    except ssl.SSLError:
+        if not Path(path).is_dir():
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(for_openssl(path))
+    except ssl.SSLError, text_files.UnreadableContent:
         raise CommandError(f"the cacert {path} contains no PEM certificate, or a corrupt one") from None
     except OSError as error:
         raise CommandError(f"the cacert {path} cannot be read: {error.strerror}") from None
+
+
+def for_openssl(path: str) -> str:
+    """Returns the path of a copy in the standard form, which lasts until the CLI exits. A folder is used as it is."""
+    if Path(path).is_dir():
+        return path
+    return _copies.enter_context(anonymous_file(text_files.pem("\n".join(_PEM.findall(_read(path))))))
 
 
 def read_whole_bundle(path: str, option: str = "--whole-cacert") -> CaBundle:
@@ -80,7 +89,13 @@ def read_needed_certificates(path: str, auth_url: str, catalog_url: str) -> CaBu
 def is_public(pem: str) -> bool:
     """True if all of these certificates are in the default CA bundle of the library `requests`."""
     public = _certificates(DEFAULT_CA_BUNDLE_PATH)
-    return all(block.decode() in public for block in _PEM.findall(pem.encode()))
+    return all(block in public for block in _PEM.findall(pem))
+
+
+def can_verify(url: str, pem: str) -> bool:
+    """True if a TLS connection to the URL is verified with these certificates, or without any with the public CAs."""
+    with anonymous_file(pem.encode()) as path:
+        return bool(_from_bundle(url, path if pem else DEFAULT_CA_BUNDLE_PATH))
 
 
 def _fits_size_limit(pem: str) -> bool:
@@ -90,8 +105,12 @@ def _fits_size_limit(pem: str) -> bool:
 def _certificates(path: str) -> str:
     if Path(path).is_dir():
         return ""
-    blocks = _PEM.findall(text_files.read(path))
-    return "".join(ssl.DER_cert_to_PEM_cert(ssl.PEM_cert_to_DER_cert(block.decode())) for block in blocks)
+    blocks = [block for block in _PEM.findall(_read(path)) if block.startswith(ssl.PEM_HEADER)]
+    return text_files.pem("\n".join(blocks)).decode() if blocks else ""
+
+
+def _read(path: str) -> str:
+    return text_files.text(text_files.read(path), "replace")
 
 
 def _from_bundle(url: str, path: str) -> list[str]:
@@ -103,7 +122,7 @@ def _from_bundle(url: str, path: str) -> list[str]:
     with requests.Session() as session:
         session.mount("https://", adapter)
         try:
-            session.get(url, verify=path, timeout=_SECONDS, allow_redirects=False)
+            session.get(url, verify=for_openssl(path), timeout=_SECONDS, allow_redirects=False)
         except requests.RequestException:
             return []
     *below, root = adapter.verified

@@ -16,6 +16,7 @@ from activities.clients.openstack.authentication import (
     is_keystone_rejection,
 )
 from activities.keystone.messages import curl
+from worker.cli.keystone import ca_bundle
 from worker.cli.keystone.config import INTERFACES, QUOTE, SECRETS, AdminCloud
 from worker.cli.output.errors import CommandError
 
@@ -156,7 +157,7 @@ def connect(cloud: AdminCloud, seconds: float = _SECONDS) -> tuple[Session, Acce
     """
     plugin = auth_plugin(cloud.auth_url, cloud.auth)
     url = cloud.auth_url
-    session = Session(plugin, verify=cloud.ca_file or True, timeout=seconds)
+    session = Session(plugin, verify=ca_bundle.for_openssl(cloud.ca_file) if cloud.ca_file else True, timeout=seconds)
     session.session.mount("https://", VerifyingAdapter())
     try:
         return session, cast(AccessInfoV3, plugin.get_access(session))

@@ -1,7 +1,7 @@
 """Writes YAML that kubectl reads correctly, and reads the cluster if there is one."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -11,7 +11,7 @@ from activities.api import kinds
 from activities.api.kinds import Kind
 from activities.api.requests import DELETION_PROTECTION
 from activities.clients.errors import ClusterError, NotServed
-from activities.clients.kube.cluster import Object
+from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.kubeconfig import BadKubeconfig
 from worker.cli.cluster import clients
 from worker.cli.cluster import kubeconfig as kubeconfigs
@@ -83,11 +83,16 @@ def _protected(manifest: Object) -> Object:
 
 def read(kind: Kind, namespace: str | None, name: str, kubeconfig: Path | None, context: str | None) -> Object | None:
     """Returns the live object, or None if the cluster lacks it or its kind. Raises Unreachable."""
+    return ask(lambda cluster: cluster.get(kind, namespace, name), kubeconfig, context)
 
-    async def get() -> Object | None:
+
+def ask[T](request: Callable[[Cluster], Awaitable[T]], kubeconfig: Path | None, context: str | None) -> T | None:
+    """Returns the result of a read, or None if the cluster lacks the kind. Raises Unreachable."""
+
+    async def get() -> T:
         cluster = await kubeconfigs.connect(kubeconfig, context)
         try:
-            return await asyncio.wait_for(cluster.get(kind, namespace, name), _CLUSTER_SECONDS)
+            return await asyncio.wait_for(request(cluster), _CLUSTER_SECONDS)
         finally:
             await cluster.close()
 

@@ -84,6 +84,11 @@ def plane() -> None:
             help="Keep the live ControlPlane's namespace assignments, quotas, and namespaces for KeystoneServices.",
         ),
         Option(["--whole-cacert"], is_flag=True, help="Include the whole CA bundle, not just Keystone's CA."),
+        Option(
+            ["--no-quota-endpoints"],
+            is_flag=True,
+            help="Do not add the catalog's URLs of Nova, Cinder and Neutron, which protect projects that are in use.",
+        ),
         Option(["--without-secret"], is_flag=True, help="Print only the ControlPlane, to store in Git."),
         *verbs.CLUSTER,
     ],

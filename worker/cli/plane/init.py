@@ -3,7 +3,8 @@
 K-ORC does not read that Secret, so a new credential is probed before it takes effect.
 
 Applying a plane replaces its list of assignments as a whole. So the command warns if the live plane has namespaces that
-the output lacks, and adds them with `--keep-assigned`. The same applies to their quotas, and to `quotaEndpoints`.
+the output lacks, and adds them with `--keep-assigned`. The same applies to their quotas. The live `quotaEndpoints`
+are always kept, because projects that are in use would otherwise lose their protection.
 """
 
 import json
@@ -14,7 +15,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from activities.api.controlplane import ControlPlane
+from activities.api.child import Child
+from activities.api.controlplane import ControlPlane, parse_plane_without_entries
 from activities.api.kinds import CONTROL_PLANE
 from activities.api.meta import Meta
 from activities.api.prefixes import is_prefix
@@ -31,7 +33,7 @@ from worker.cli.manifests import printing
 from worker.cli.output.errors import CommandError, print_stderr
 from worker.cli.output.names import join_truncated, qualified_namespace
 from worker.cli.output.suggestions import cli
-from worker.cli.plane import credential, entry_quotas, roles
+from worker.cli.plane import credential, entry_quotas, quota_endpoints, roles
 from worker.cli.plane.assignment_editor import AssignmentEditor, EditEffect
 
 _RELEASE = "2025.2"
@@ -53,6 +55,7 @@ def manifests(
     any_role: bool,
     keep_assigned: bool,
     whole_cacert: bool,
+    no_quota_endpoints: bool,
     without_secret: bool,
     kubeconfig: Path | None,
     context: str | None,
@@ -61,6 +64,8 @@ def manifests(
     checked_roles = [] if any_role else roles.role_names_in(assign)
     roles.reject_privileged(checked_roles)
     cloud = config.load(os_cloud, interface)
+    # List before and after the login, so that an entry that is created or deleted in the meantime is also found.
+    entries = [] if no_quota_endpoints else _entry_services([], kubeconfig, context)
     session, token = login.connect(cloud)
     with closing(session.session):
         admin = login.admin_of(cloud, token)
@@ -81,8 +86,14 @@ def manifests(
         plane["spec"]["korc"]["serviceRegistrations"] = {"allowedNamespaces": editor.services}
     if editor.entries:
         plane["spec"]["namespaceAssignments"] = editor.entries
-    if editor.endpoints:
-        plane["spec"]["quotaEndpoints"] = editor.endpoints
+    urls = AssignmentEditor.from_plane(live or {}).endpoints
+    if not no_quota_endpoints:
+        parsed = parse_plane_without_entries({**plane, "spec": {**plane["spec"], "quotaEndpoints": urls}})
+        catalog = token.service_catalog.catalog or ()
+        entries = _entry_services(entries, kubeconfig, context)
+        urls |= quota_endpoints.for_new_plane(parsed, catalog, entries, ca.pem)
+    if urls:
+        plane["spec"]["quotaEndpoints"] = urls
     if len(json.dumps(plane, separators=(",", ":"))) > _ANNOTATION_BYTES:
         print_stderr("warning: a ControlPlane of this size needs `kubectl apply --server-side --force-conflicts`")
     return printing.as_yaml([plane] if without_secret else [secret, plane])
@@ -157,6 +168,16 @@ def _live_plane(
         if not required:
             return None
         raise CommandError(f"the live ControlPlane cannot be read: {error}") from None
+
+
+def _entry_services(known: list[Child] | str, kubeconfig: Path | None, context: str | None) -> list[Child] | str:
+    """Adds the Services of the cluster's catalog entries, of which it has none without K-ORC, or returns an error."""
+    if isinstance(known, str):
+        return known
+    try:
+        return known + (printing.ask(quota_endpoints.services_of_entries, kubeconfig, context) or [])
+    except printing.Unreachable as error:
+        return str(error)
 
 
 def _build_assignments(

@@ -19,12 +19,13 @@ from activities.api.child import Child
 from activities.api.controlplane import ControlPlane
 from activities.api.decision import parse_child
 from activities.api.kinds import KORC_SERVICE
+from activities.api.plane_spec import SERVICE_NAMES
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from activities.keystone import ids, korc
 from worker.cli.cluster import assignments
-from worker.cli.keystone import stored_credential
-from worker.cli.output.errors import CommandError
+from worker.cli.keystone import ca_bundle, stored_credential
+from worker.cli.output.errors import CommandError, print_stderr
 
 Catalog = Sequence[dict[str, Any]]
 
@@ -46,9 +47,9 @@ async def look_up(management: Cluster, plane: ControlPlane, services: Sequence[s
         return {}
     try:
         # List before and after, so that an entry that is created or deleted in the meantime is also found.
-        ordered_endpoints = await _services_of_entries(management)
+        ordered_endpoints = await services_of_entries(management)
         catalog = await _read_catalog(management, plane)
-        ordered_endpoints += await _services_of_entries(management)
+        ordered_endpoints += await services_of_entries(management)
     except (CommandError, ClusterError) as error:
         raise _advice_to_set_manually(plane, dict.fromkeys(services, str(error))) from None
 
@@ -61,6 +62,43 @@ async def look_up(management: Cluster, plane: ControlPlane, services: Sequence[s
             urls[service] = endpoints[0].url
     if problems:
         raise _advice_to_set_manually(plane, problems)
+    return urls
+
+
+def for_new_plane(
+    plane: ControlPlane, catalog: Catalog, entry_services: Sequence[Child] | str, ca_pem: str
+) -> dict[str, str]:
+    """Returns the safe URLs of the services that the plane has none for, and warns about each of the others.
+
+    entry_services  the Services of the cluster's catalog entries, or why they are unknown
+    """
+    urls, problems = {}, {}
+    for service in (service for service, url in plane.spec.quota_endpoints if not url):
+        endpoints = _preferred_endpoints(catalog, plane, service)
+        problem = _describe_problem(
+            endpoints, () if isinstance(entry_services, str) else entry_services, plane, service
+        )
+        url = endpoints[0].url if endpoints else ""
+        if problem:
+            problems[service] = problem
+        elif isinstance(entry_services, str):
+            problems[service] = f"the cluster cannot confirm that no tenant has registered it ({entry_services})"
+        elif url.startswith("http:") and plane.auth_url.startswith("https:"):
+            problems[service] = f"{url} would receive the admin's token without TLS"
+        elif url.startswith("https:") and not ca_bundle.can_verify(url, ca_pem):
+            problems[service] = f"{url} is unreachable from here, or the ControlPlane's CA does not verify it"
+        else:
+            urls[service] = url
+    if urls:
+        print_stderr(
+            "to check whether a project is in use before deleting it, the operator sends the admin's token to"
+            f" {', '.join(urls.values())}. Add --no-quota-endpoints to prevent that"
+        )
+    for service, problem in problems.items():
+        print_stderr(
+            f"warning: projects are deleted without asking {SERVICE_NAMES[service]} whether they are in use, because"
+            f" spec.quotaEndpoints.{service} is left out: {problem}"
+        )
     return urls
 
 
@@ -81,7 +119,7 @@ def plaintext_warnings(plane: ControlPlane, services: Sequence[str]) -> list[str
     ]
 
 
-async def _services_of_entries(management: Cluster) -> list[Child]:
+async def services_of_entries(management: Cluster) -> list[Child]:
     listed = (await management.list(KORC_SERVICE))["items"]
     return [parse_child(KORC_SERVICE, raw) for raw in listed if raw["metadata"]["name"].endswith(_ENTRY_SUFFIX)]
 

@@ -14,14 +14,15 @@ from activities.api.child import Child
 from activities.api.children import REVOKED
 from activities.api.decision import Body, Decision, ObjectKey, Observed, parse_child
 from activities.api.kinds import KORC_DOMAIN, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET, STORE_KINDS
+from activities.api.payloads import StepInput
 from activities.api.rotation import CredentialStatus
-from activities.api.verdict import WAIT_SECONDS, not_ready
+from activities.api.verdict import WAIT_SECONDS, Verdict, not_ready
 from activities.clients.errors import ClusterError
 from activities.delivery.steps import stores
 from activities.delivery.steps.secrets import with_password
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
-from activities.engine.steps import implements, step
+from activities.engine.steps import implements, platform_step, step
 from activities.keystone.logins import login, passwords
 from activities.keystone.logins.clouds import describe_missing_ca, describe_unreachable_keystone
 from activities.keystone.logins.generations import CredentialTerms
@@ -29,7 +30,8 @@ from activities.keystone.logins.passwords import GENERATION, generation_of, has_
 from activities.keystone.revocation import LOGIN
 from activities.keystone.steps import credentials
 from activities.keystone.steps.logins import deliver_password_of_unready_user
-from activities.keystone.steps.removal import read_importers, read_shared_user
+from activities.keystone.steps.projects import prepare_project_deletion, record_retention
+from activities.keystone.steps.removal import read_shared_user
 from activities.kinds.keystoneservice import delivery, kind, manifests, password, reasons, sweep
 from activities.kinds.keystoneservice.account import decide_account
 from activities.kinds.keystoneservice.gates import names_admin, reject_admin_account
@@ -91,6 +93,17 @@ async def provision_account(step_context: StepContext) -> Decision:
     return await deliver_password_of_unready_user(
         step_context, decision, generation, projection.observed, publish_account
     )
+
+
+def _retains_projects(inputs: StepInput) -> bool:
+    entry = inputs.admitted_plane.assignment(inputs.ref.namespace, inputs.ref.cluster)
+    return entry is not None and entry.retain_projects
+
+
+@platform_step(kind.KIND, kind.ACCOUNT_READY, "apply the assignment to {order}", applies=_retains_projects)
+async def apply_service_rules(ctx: StepContext) -> Decision:
+    """Records `retainProjects`, for an order whose own steps do not get that far."""
+    return await record_retention(ctx, Verdict(type=reasons.ACCOUNT_READY, status=True, reason="", message=""))
 
 
 async def _update_korc_login(step_context: StepContext, decision: Decision, observed: Observed) -> None:
@@ -227,7 +240,7 @@ async def _read_removed_account(ctx: ServiceContext, projection: Projection) -> 
     ref = ctx.inputs.ref
     read_result = await ctx.read(projection, ACCOUNT)
     await read_shared_user(ctx, projection)
-    await read_importers(ctx, projection)
+    await prepare_project_deletion(ctx, projection)
     await projection.get(*delivery.sync_object_references(ref))
     if ref.namespace != ctx.plane.namespace:
         await projection.list(ref.namespace, (SECRET,))

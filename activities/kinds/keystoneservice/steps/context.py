@@ -18,7 +18,7 @@ from activities.engine.context import StepContext
 from activities.engine.projection import Projection
 from activities.keystone.declared import ENDPOINTS, SECRETS
 from activities.keystone.lookup import proof_kind
-from activities.keystone.steps.removal import read_importers
+from activities.keystone.steps.projects import prepare_project_deletion
 from activities.kinds.keystoneservice import delivery, identity, sweep
 from activities.kinds.keystoneservice.blocks import was_block_cleaned_up
 from activities.kinds.keystoneservice.identity import FormerIdentity
@@ -134,7 +134,7 @@ class ServiceContext(StepContext):
         if self._was_swept(block) or not identity.may_have_former_identity(self.order, declared, projection.observed):
             return BlockReadResult(block, starts_over=lacks_child)
         # Read the project imports of other orders, because a previous project is kept if another order uses it.
-        await read_importers(self, projection)
+        await prepare_project_deletion(self, projection)
         held = await projection.read_held_claims(self.plane.namespace, self._deciding_claims(block, projection))
         return BlockReadResult(block, starts_over=True, claims=held)
 

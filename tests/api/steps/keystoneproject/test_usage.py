@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from activities.api.kinds import EVENT, KEYSTONE_PROJECT
-from activities.kinds.keystoneproject import usage
+from activities.keystone import retention
 
 pytestmark = pytest.mark.usefixtures("short_lingering")
 
@@ -46,6 +46,6 @@ async def test_project_is_retained_if_its_usage_stays_unknown(world, cloud, monk
         assert "The project is retained if" in str((await world.torn_down(ref)).remaining)
     if recovers:
         cloud.answers.clear()
-    monkeypatch.setattr(usage, "PATIENCE", timedelta())
+    monkeypatch.setattr(retention, "PATIENCE", timedelta())
     await world.removed(ref)
     assert ("reporting" in world.keystone.names("Project")) is not recovers

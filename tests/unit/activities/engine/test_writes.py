@@ -50,7 +50,7 @@ from activities.keystone.declared import DOMAINS, PROJECTS
 from activities.keystone.logins import passwords
 from activities.keystone.steps import credentials, cutoffs
 from activities.keystone.steps.logins import deliver_password_of_unready_user
-from activities.keystone.steps.removal import read_importers
+from activities.keystone.steps.projects import prepare_project_deletion
 from activities.kinds.controlplane import steps
 from activities.kinds.keystoneproject.steps import provision_project
 from activities.kinds.keystoneroleassignment.teardown import withdraw_role
@@ -232,7 +232,7 @@ async def test_removal_does_not_read_an_import_with_the_orders_own_labels() -> N
         )
     async with await ctx.projection() as projection:
         await projection.get(PROJECT)
-        await read_importers(ctx, projection)
+        await prepare_project_deletion(ctx, projection)
     assert {key.name for key in projection.observed.children} == {PROJECT["metadata"]["name"], "theirs"}
 
 

@@ -63,22 +63,14 @@ def key(name, secret="app-credentials"):
     return {"env": [{"name": "A", "value": "a"}, {"name": "B", "valueFrom": reference}]}
 
 
-async def checks(ordered, *pods, written=0, error=None):
-    """`written` is the hour of the last write to the Secret's data, or None if the caller may not read it."""
-
+async def checks(ordered, *pods, error=None):
     async def pages(_kind, _namespace):
         if error:
             raise error
         for each in pods:
             yield {"items": [each]}
 
-    async def secrets(*_, **__):
-        if written is None:
-            raise FORBIDDEN
-        fields = [{"time": at(written), "fieldsV1": {"f:data": {}}}, {"time": at(0), "fieldsV1": {"f:metadata": {}}}]
-        return {"items": [{"metadata": {"managedFields": fields}}]}
-
-    clusters = SimpleNamespace(management=SimpleNamespace(pages=pages, list=secrets))
+    clusters = SimpleNamespace(management=SimpleNamespace(pages=pages))
     reach = SimpleNamespace(clusters=AsyncMock(return_value=clusters), registry=REGISTRY)
     return await orders.check_restarts(reach, [ordered])
 
@@ -162,6 +154,9 @@ def mounting(volume, started=-5, **mount):
 @pytest.mark.parametrize(
     ("volume", "mount"),
     [
+        (SECRET, {}),
+        (projected(), {"subPath": ""}),
+        (SECRET, {"subPath": "."}),
         (SECRET, {"subPath": "password"}),
         (SECRET, {"subPath": "./url"}),
         (SECRET, {"subPathExpr": "$(POD)"}),
@@ -171,18 +166,15 @@ def mounting(volume, started=-5, **mount):
         (projected(items=ITEMS), {"subPathExpr": "db/$(FROM_A_CONFIG_MAP)"}),
     ],
 )
-async def test_sub_path_mount_of_a_credential_is_reported_until_its_container_restarts(volume, mount):
+async def test_mount_of_a_credential_is_reported_until_its_container_restarts(volume, mount):
     (warning,) = await warnings(database(), mounting(volume, **mount))
-    assert "from Secret app-credentials, through a subPath mount" in warning.text
+    assert "from Secret app-credentials, unless it has reloaded the mounted file" in warning.text
     assert await warnings(database(), mounting(volume, started=0, **mount)) == []
 
 
 @pytest.mark.parametrize(
     ("volume", "mount"),
     [
-        (SECRET, {}),
-        (projected(), {"subPath": ""}),
-        (SECRET, {"subPath": "."}),
         (SECRET, {"subPath": "ca.crt"}),
         (SECRET, {"subPathExpr": "$(CA)"}),
         (RENAMED, {"subPath": "tls/password"}),
@@ -192,7 +184,7 @@ async def test_sub_path_mount_of_a_credential_is_reported_until_its_container_re
         ({"projected": {"sources": None}}, {"subPath": "password"}),
     ],
 )
-async def test_mount_that_is_updated_or_has_no_credential_is_not_reported(volume, mount):
+async def test_mount_that_has_no_credential_is_not_reported(volume, mount):
     assert await warnings(database(), mounting(volume, **mount)) == []
 
 
@@ -225,12 +217,16 @@ async def test_order_without_a_newer_credential_asks_for_no_restart(ordered):
     assert await warnings(ordered, pod()) == []
 
 
-async def test_credential_that_is_not_delivered_yet_asks_for_no_restart():
-    assert await warnings(order("KeystoneApplicationCredential", ROTATED | GRACE), pod(-5), written=-6) == []
-
-
-async def test_caller_who_may_not_read_secrets_still_gets_the_warning():
-    assert await warnings(database(), pod(), written=None)
+@pytest.mark.parametrize(
+    "status",
+    [
+        {"workloads": {"credential": "a", "deliveredAt": at(-6), "staleBefore": at(-6)}},
+        {"conditions": [{"type": "DeliveryReady", "status": "False", "reason": "BackupNotSynced"}]},
+    ],
+    ids=["with a record", "without"],
+)
+async def test_credential_that_is_not_delivered_yet_asks_for_no_restart(status):
+    assert await warnings(order("KeystoneApplicationCredential", ROTATED | GRACE | status), pod(-5)) == []
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""`plane init` keeps the certificates of a bundle that real TLS servers need."""
+"""`plane init` keeps the certificates of a bundle that real TLS servers need, and the URLs that they verify."""
 
 import ssl
 import threading
@@ -12,10 +12,14 @@ import requests.certs
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
+from activities.api.controlplane import parse_plane_without_entries
+from activities.api.decision import parse_child
+from activities.api.kinds import KORC_SERVICE
 from deploy.local.authority import LOCAL_NAMES, authority, issue
 from tests.support.command_line import closed_port
-from worker.cli.keystone.ca_bundle import is_public, read_needed_certificates, read_whole_bundle
+from worker.cli.keystone.ca_bundle import check, is_public, read_needed_certificates, read_whole_bundle
 from worker.cli.output.errors import CommandError
+from worker.cli.plane.quota_endpoints import for_new_plane
 
 TRUST_STORE = Path(requests.certs.where()).read_text()
 
@@ -97,3 +101,47 @@ def test_bundle_with_a_private_root_does_not_count_as_public(tmp_path):
     )
     assert is_public(public)
     assert not is_public(public + pem(authority(tmp_path, "private")))
+
+
+@pytest.mark.parametrize(("line_end", "encoding"), [("\r", "ascii"), ("\r\n", "utf-8-sig"), ("\r\n", "utf-16")])
+def test_bundle_is_used_with_any_line_end_and_byte_order_mark(tmp_path, line_end, encoding):
+    root, path = authority(tmp_path, "root"), tmp_path / "bundle.pem"
+    path.write_bytes(pem(root).replace("\n", line_end).encode(encoding))
+    check(str(path))
+    with server(tmp_path, root) as url:
+        assert read_needed_certificates(str(path), url, url).pem == read_whole_bundle(str(path)).pem == pem(root)
+
+
+def catalog_of(**urls):
+    endpoint = {"region_id": "RegionOne", "interface": "public"}
+    return [
+        {"id": type_, "type": type_, "name": type_, "endpoints": [{**endpoint, "url": url}]}
+        for type_, url in urls.items()
+    ]
+
+
+def new_plane(**urls):
+    keystone = {
+        "mode": "External",
+        "external": {"authURL": "https://keystone.example.com/v3", "endpointType": "public"},
+    }
+    spec = {"region": "RegionOne", "services": {"keystone": keystone}, "quotaEndpoints": urls}
+    return parse_plane_without_entries({"metadata": {"name": "mine", "namespace": "my-cloud"}, "spec": spec})
+
+
+def test_new_plane_gets_only_urls_that_are_verified_and_no_tenants(tmp_path, capsys):
+    root, other = authority(tmp_path, "root"), authority(tmp_path, "other")
+    meta = {"name": "x-catalogentry-service", "namespace": "my-cloud"}
+    tenants = parse_child(KORC_SERVICE, {"metadata": meta, "status": {"id": "compute"}})
+    with server(tmp_path, root) as url, server(tmp_path, other) as unverified:
+        catalog = catalog_of(compute=url, volumev3=f"{url}/0123abcd", network=url)
+        assert for_new_plane(new_plane(network="http://kept"), catalog, [], pem(root)) == {
+            "compute": url,
+            "volume": url,
+        }
+        assert "sends the admin's token to" in capsys.readouterr().err
+        assert for_new_plane(new_plane(), catalog, "it is unreachable", pem(root)) == {}
+        unsafe = catalog_of(compute=url, volumev3=unverified, network="http://neutron.example.com")
+        assert for_new_plane(new_plane(), unsafe, [tenants], pem(root)) == {}
+    warnings = " ".join(capsys.readouterr().err.split())
+    assert all(cause in warnings for cause in ("cannot confirm", "KeystoneCatalogEntry", "not verify", "without TLS"))

@@ -43,7 +43,7 @@ SERVED = "project service database far role user"
         ("spec.namespaceAssignments.0.quotas", {"compute": {"cores": 1}}, "project"),
         ("spec.namespaceAssignments.1.quotas", {"compute": {"cores": 1}}, ""),
         ("spec.namespaceAssignments.0.projectQuotas", {"project": {}}, "project"),
-        ("spec.namespaceAssignments.0.retainProjects", True, "project"),
+        ("spec.namespaceAssignments.0.retainProjects", True, "project service"),
         ("spec.quotaEndpoints", {"compute": "https://nova.example.org/v2.1"}, "project"),
         ("spec.korc.serviceRegistrations.allowedNamespaces", ["team-b", "team-a"], "unlisted"),
         ("spec.services", {"glance": {"namespace": {"name": "team-b"}}}, "unlisted"),
