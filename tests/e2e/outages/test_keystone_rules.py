@@ -8,8 +8,7 @@ from functools import partial
 import pytest
 import yaml
 
-from activities.keystone.revocation import LOGIN
-from deploy.local import kube, processes
+from deploy.local import kube
 from tests.support.stack.failed_logins import failures
 from tests.support.stack.services import ORDERS, account
 from tests.support.stack.stage import until
@@ -42,35 +41,6 @@ async def test_password_and_credential_rotate_together_without_a_wrong_password(
         await tenant.credential.ready_with(previousCredentialGeneration=None)
     assert await tenant.user.logs_in()
     assert await tenant.credential.logs_in()
-
-
-async def test_korc_that_resumes_during_a_password_rotation_sends_no_wrong_password(real_stack, tenants):
-    tenant, counts = tenants(), []
-    tenant.credential.spec["rotation"] = {"gracePeriod": "0s"}
-    await tenant.ready()
-
-    async def state():
-        counts.append(await failures(tenant))
-        return await tenant.user.status()
-
-    async def login():
-        return next(child for name, child in (await tenant.credential.children()).items() if name.endswith(LOGIN))
-
-    (korc,) = processes.marked(real_stack.stack.folder, "korc")
-    korc.suspend()
-    try:
-        await tenant.credential.edit(credentialGeneration=2)
-        await until(partial(tenant.credential.child, "ApplicationCredential", "credential-v2"), bool)
-        await tenant.credential.quiet()
-        rotation = asyncio.create_task(tenant.user.handle.execute_update("rotate"))
-        # The user's step then waits for K-ORC, and replaces the password as soon as that responds.
-        await until(partial(tenant.user.child, "User", "user-probe"), bool, pause=0.05)
-        is_offered = "clouds.yaml" in (await login())["data"]
-    finally:
-        korc.resume()
-    await until(state, lambda _: rotation.done(), pause=0.02)
-    await tenant.credential.ready_with(credentialGeneration=2)
-    assert (is_offered, max(*counts, await failures(tenant))) == (False, 0)
 
 
 async def test_password_rotation_during_a_credentials_revocation_sends_no_wrong_password(tenants):

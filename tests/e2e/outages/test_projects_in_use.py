@@ -58,8 +58,8 @@ async def behind_tls(cloud, folder):
             while data := await reader.read(65536):
                 writer.write(data)
 
-    async def forward(port, reader, writer):
-        from_service, to_service = await asyncio.open_connection("127.0.0.1", port)
+    async def forward(url, reader, writer):
+        from_service, to_service = await asyncio.open_connection(url.hostname, url.port)
         await asyncio.gather(copy(reader, to_service), copy(from_service, writer))
 
     async def set_url(endpoint, url):
@@ -67,7 +67,7 @@ async def behind_tls(cloud, folder):
 
     async with AsyncExitStack() as cleanup:
         for url in map(urlsplit, cloud.urls.values()):
-            proxy = await asyncio.start_server(partial(forward, url.port), "127.0.0.1", 0, ssl=context)
+            proxy = await asyncio.start_server(partial(forward, url), "127.0.0.1", 0, ssl=context)
             cleanup.callback(proxy.close)
             address = f"https://127.0.0.1:{proxy.sockets[0].getsockname()[1]}"
             for endpoint in (each for each in await api.endpoints() if url.netloc in each["url"]):
@@ -83,8 +83,8 @@ async def test_plane_init_protects_a_project_with_a_volume_or_floating_ip_and_no
     assert "without TLS" in await site.shell.run(f"{init} 2>&1 >/dev/null")
     async with behind_tls(cloud, tmp_path):
         assert "quotaEndpoints" not in await site.shell.run(f"{init} --no-quota-endpoints")
-        await site.shell.run(f"{init} | kubectl apply -f -")
-        assert (await site.live())["spec"]["quotaEndpoints"].keys() == cloud.urls.keys()
+        said = await site.shell.run(f"({init} | kubectl apply -f -) 2>&1")
+        assert (await site.live())["spec"].get("quotaEndpoints", {}).keys() == cloud.urls.keys(), said
         await only_projects_in_use_are_retained(cloud, site)
 
 
