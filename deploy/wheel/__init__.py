@@ -12,9 +12,9 @@ from importlib.util import module_from_spec
 def main() -> None:
     """`c5c3-orders`"""
     _come_first()
-    from worker.cli.__main__ import main
+    from worker.cli.__main__ import start
 
-    main(prog_name="c5c3-orders")
+    start()
 
 
 def openbao() -> int:

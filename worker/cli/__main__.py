@@ -9,6 +9,7 @@
 import importlib
 import json
 import os
+import sys
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
@@ -369,5 +370,14 @@ main = MainGroup(
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110},
 )
 
-if __name__ == "__main__":
+
+def start() -> None:
+    """Runs the CLI as a process."""
+    if sys.argv[1:2] in (["credentials"], ["wait"], ["get"], ["list"]):
+        # Scripts call these often, and they use less than half of what their modules and libraries import.
+        sys.set_lazy_imports("all")
     main(prog_name=PROGRAM)
+
+
+if __name__ == "__main__":
+    start()

@@ -1,7 +1,9 @@
-"""Only a command that connects to Temporal imports its SDK, because that import is slow."""
+"""A command imports no slow library that it does not use."""
 
 import subprocess
 import sys
+
+import pytest
 
 from tests import ROOT
 from tests.support.fakes.static_apiserver import serving
@@ -64,3 +66,14 @@ def test_commands_that_do_not_connect_to_temporal_do_not_import_its_sdk(tmp_path
         server.add_database("b")
         server.add_order("keystoneusers", "b")
         subprocess.run([sys.executable, "-c", PROGRAM.format(outputs=OUTPUTS)], cwd=tmp_path, env=env, check=True)
+
+
+@pytest.mark.parametrize("command", ["list", "get mdbdb/b", "wait mdbdb/b", "credentials mdbdb/b"])
+def test_tenants_frequent_commands_do_not_import_the_unused_parts_of_the_kubernetes_client(tmp_path, command):
+    env = {"HOME": tmp_path, "PYTHONPATH": ROOT, "KUBECONFIG": tmp_path / "config"}
+    with serving(tmp_path / "config") as server:
+        server.add_database("b")
+        argv = [sys.executable, "-X", "importtime", "-m", "worker.cli", *command.split()]
+        result = subprocess.run(argv, env=env, check=True, capture_output=True, text=True)
+    assert OUTPUTS[command] in result.stdout
+    assert [name in result.stderr for name in ("aiohttp", "oauthlib", "websocket._")] == [True, False, False]
