@@ -273,7 +273,8 @@ class StepContext:
         marks = self.marks
         optional = {declaration.resource for declaration in self.kind.children if declaration.optional}
         should_record = self.probe_filter.admit if self.probe_filter else None
-        cache = Cache(self.inputs, self.kind.identity.ids(order.status), should_record)
+        departed = self.management.watches.last_messages
+        cache = Cache(self.inputs, self.kind.identity.ids(order.status), departed, should_record)
         reader = Reader(self.management, elsewhere, cache, marks.labels, {*optional, *optional_kinds})
         waker = ControllerWaker(self.kind.children, marks, self.retries, is_teardown=order.deleted is not None)
         return Projection(

@@ -13,14 +13,14 @@ class Requests(NamedTuple):
 
 
 EXPECTED = {
-    "KeystoneProject": Requests(21, 6, 26),
-    "KeystoneUser": Requests(36, 14, 34),
-    "KeystoneRoleAssignment": Requests(28, 13, 33),
-    "KeystoneApplicationCredential": Requests(47, 24, 50),
-    "KeystoneService": Requests(76, 24, 78),
-    "KeystoneCatalogEntry": Requests(46, 8, 30),
-    "MariaDBDatabase": Requests(49, 14, 62),
-    "RabbitMQVhost": Requests(46, 20, 44),
+    "KeystoneProject": Requests(21, 6, 20),
+    "KeystoneUser": Requests(36, 14, 28),
+    "KeystoneRoleAssignment": Requests(28, 13, 35),
+    "KeystoneApplicationCredential": Requests(47, 24, 43),
+    "KeystoneService": Requests(76, 24, 58),
+    "KeystoneCatalogEntry": Requests(46, 8, 24),
+    "MariaDBDatabase": Requests(49, 14, 60),
+    "RabbitMQVhost": Requests(46, 20, 45),
 }
 TEAM_UNTIL_READY = 172
-TEAM_UNTIL_DELETED = 168
+TEAM_UNTIL_DELETED = 153

@@ -2,6 +2,9 @@
 
 A watch needs its own connection. Opening it costs as much as three requests, while a step waits a second or less.
 It starts at a version, so the API server sends only changes, however many objects exist. Secrets arrive as metadata.
+
+The watches also remember what K-ORC last reported on each deleted object. In a batch, the step that has deleted one
+often ends before that report, which no later request can return.
 """
 
 import asyncio
@@ -12,7 +15,7 @@ from contextlib import suppress
 from contextvars import Context
 from typing import Any, Protocol
 
-from activities.api.kinds import SECRET, Kind
+from activities.api.kinds import KORC_GROUP, SECRET, Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube import bodies
 
@@ -27,6 +30,7 @@ _LASTS_SECONDS = 600
 _SILENT_SECONDS = 5.0
 """A watch in use is reopened after this much silence. Its connection may be dead, and steps wait little longer."""
 _PAUSE_SECONDS = 0.2
+_MOST_DEPARTED = 10_000
 _REMEMBERED = 128
 _REMEMBERED_BYTES = 2 * bodies.MIB
 
@@ -42,9 +46,10 @@ class StartWatch(Protocol):
 
 
 class SharedWatches:
-    """The shared watches on one cluster."""
+    """The shared watches on one cluster. `last_messages` has those of each deleted K-ORC object, by its UID."""
 
     def __init__(self, watch: StartWatch) -> None:
+        self.last_messages: dict[str, str] = {}
         self._watch = watch
         self._open: dict[_SharedWatch, asyncio.Task[None]] = {}
 
@@ -58,7 +63,7 @@ class SharedWatches:
             (each for each in self._open if each.place == place and each.oldest_version <= version), None
         )
         if shared_watch is None:
-            shared_watch = _SharedWatch(place, version)
+            shared_watch = _SharedWatch(place, version, self._remember)
             # The watch outlives its first subscriber, so it must not inherit that step's trace or log context.
             self._open[shared_watch] = asyncio.get_running_loop().create_task(
                 self._follow(shared_watch), context=Context()
@@ -79,6 +84,13 @@ class SharedWatches:
         A subscription from that version shares the open watch, and needs no request.
         """
         return next((str(each.latest_version) for each in self._open if each.place == (kind, namespace)), "")
+
+    def _remember(self, deleted: dict[str, Any]) -> None:
+        conditions = (deleted.get("status") or {}).get("conditions") or ()
+        for condition in (each for each in conditions if each["type"] == "Progressing"):
+            self.last_messages[deleted["metadata"]["uid"]] = condition.get("message", "")[:100]
+        if len(self.last_messages) > _MOST_DEPARTED:
+            del self.last_messages[next(iter(self.last_messages))]
 
     async def close(self) -> None:
         for task in self._open.values():
@@ -114,8 +126,9 @@ class _SharedWatch:
     latest_version  the latest version received
     """
 
-    def __init__(self, place: tuple[Kind, str], since: int) -> None:
+    def __init__(self, place: tuple[Kind, str], since: int, on_deletion: Callable[[dict[str, Any]], None]) -> None:
         self.place = place
+        self._on_deletion = on_deletion
         self.oldest_version = self.latest_version = since
         self.listeners: dict[Callable[[Event], None], int] = {}
         self._recent: deque[tuple[int, Event, int]] = deque()
@@ -159,6 +172,8 @@ class _SharedWatch:
             self._timeout.reschedule(asyncio.get_running_loop().time() + seconds)
 
     def _publish(self, version: int, event: Event) -> None:
+        if event["type"] == "DELETED" and self.place[0].group == KORC_GROUP:
+            self._on_deletion(event["object"])
         size = bodies.size_of(event)
         self._recent.append((version, event, size))
         self._recent_bytes += size

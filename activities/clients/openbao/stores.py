@@ -1,27 +1,26 @@
 """Finds OpenBao's address in a store of External Secrets."""
 
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 
-from activities.api.kinds import SECRET_STORE, STORE_KINDS
+from activities.api.kinds import SECRET_STORE, STORE_KINDS, Kind
 from activities.api.openbao import OpenBaoAddress, VaultProvider
 from activities.clients.errors import OpenBaoError
-from activities.clients.kube.cluster import ClusterReader
+from activities.clients.kube.cluster import Object
+
+type Get = Callable[[Kind, str, str], Awaitable[Object | None]]
+"""Reads an object of the management cluster."""
 
 
 class UnsupportedProvider(OpenBaoError):
     """The plane's store has no `vault` provider, so OpenBao's address is unknown."""
 
 
-async def openbao_address_or_default(
-    management: ClusterReader, ref: Mapping[str, str], namespace: str
-) -> OpenBaoAddress:
+async def openbao_address_or_default(get: Get, ref: Mapping[str, str], namespace: str) -> OpenBaoAddress:
     """Returns OpenBao's address from the plane's store, or CobaltCore's default if the store is missing."""
-    return await openbao_address_in_store(management, ref, namespace) or OpenBaoAddress()
+    return await openbao_address_in_store(get, ref, namespace) or OpenBaoAddress()
 
 
-async def openbao_address_in_store(
-    management: ClusterReader, ref: Mapping[str, str], namespace: str
-) -> OpenBaoAddress | None:
+async def openbao_address_in_store(get: Get, ref: Mapping[str, str], namespace: str) -> OpenBaoAddress | None:
     """Returns OpenBao's address from the plane's store, or None if the store is missing.
 
     Raises `UnsupportedProvider`.
@@ -29,7 +28,7 @@ async def openbao_address_in_store(
     kind = STORE_KINDS.get(ref["kind"])
     if kind is None:
         return None
-    raw = await management.get(kind, namespace if kind is SECRET_STORE else None, ref["name"])
+    raw = await get(kind, namespace if kind is SECRET_STORE else "", ref["name"])
     if raw is None:
         return None
     provider = (raw.get("spec") or {}).get("provider") or {}

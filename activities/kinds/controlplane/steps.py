@@ -257,7 +257,7 @@ async def _check_database(ctx: StepContext, write_errors: str) -> Decision:
         return Decision(verdict=decide.server_missing(plane, server))
 
     try:
-        openbao_address = await openbao_address_in_store(ctx.management, plane.store_ref, plane.namespace)
+        openbao_address = await openbao_address_in_store(ctx.management.get, plane.store_ref, plane.namespace)
         if openbao_address is None:
             return Decision(verdict=decide.store_missing(plane, write_errors))
         return await _run_statement(ctx, openbao_address)

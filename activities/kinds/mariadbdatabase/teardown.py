@@ -70,6 +70,7 @@ from activities.kinds.mariadbdatabase.steps.revocation import (
     RevocationResult,
     confirm_revoked,
     confirm_servers,
+    read_ahead,
     remove_role,
     require_certificate,
     usable_openbao,
@@ -90,6 +91,7 @@ async def revoke_database_users(step_context: StepContext) -> RemovalDecision:
     # A read-only check does not log in to OpenBao. It relies on the later compensations to report any remaining work.
     if ctx.read_only or ctx.has_collided:
         return RemovalDecision()
+    await read_ahead(ctx)
     try:
         waits_for = await _revoke_and_confirm(ctx)
         if not waits_for:

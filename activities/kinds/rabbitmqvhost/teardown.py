@@ -2,17 +2,21 @@
 
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from typing import Any
 
 from activities.api.children import revoke_all_generations
+from activities.api.concurrency import run_concurrently
 from activities.api.decision import Observed
 from activities.api.kinds import BROKER_USER, BROKER_VHOST, LEASE
 from activities.api.lockout import Lockout
 from activities.api.naming import CLAIMS, PREFIX
 from activities.api.removal import LockoutProgress, RemovalDecision, decide_removal, progress_from_removal
 from activities.api.verdict import not_ready
+from activities.clients.errors import StepError
 from activities.delivery.removal import BACKUPS
 from activities.delivery.secret import DELIVERED_SECRET
 from activities.engine.context import StepContext
@@ -44,7 +48,15 @@ async def delete_vhost_users(ctx: StepContext) -> RemovalDecision:
     if ctx.has_collided:
         # The vhost and the broker's users belong to the other order, so only children are deleted.
         return await delete_children(ctx, PERMISSIONS, USERS)
-    return await delete_broker_users(ctx, is_teardown=True)
+
+    async def begin_backup_deletion() -> None:
+        # The next compensation waits for the backup, and reports an error.
+        with suppress(StepError):
+            await delete_children(ctx, BACKUPS)
+
+    results: list[Any] = await run_concurrently(delete_broker_users(ctx, is_teardown=True), begin_backup_deletion())
+    users: RemovalDecision = results[0]
+    return users
 
 
 @compensation(kind.KIND, "delete Secret and backup")

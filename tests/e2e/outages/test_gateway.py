@@ -6,11 +6,12 @@ import re
 
 import pytest
 
+from activities.api.kinds import KORC_GROUP
 from deploy.local import kube
 from tests.support.stack.gateway import NO_RESPONSE, gateway_before_keystone
 from tests.support.stack.services import account, catalog
 from tests.support.stack.shell import Shell
-from tests.support.stack.stage import CHILDREN, until
+from tests.support.stack.stage import CHILDREN, CP, until
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -98,6 +99,28 @@ async def test_import_that_korc_has_read_during_a_404_recovers_by_itself(real_st
             await kube.patch(real_stack.stack, *place, {"status": {"conditions": None}}, "status")  # wakes K-ORC
             await service.reads("account", "ServiceAccountsFailed")
         await service.is_ready(60)
+
+
+async def test_korcs_receipt_confirms_each_deletion_that_keystone_has_accepted(real_stack, register):
+    """This fails if K-ORC rewords its receipt, because the operator then looks each resource up again."""
+    service = register(
+        catalog=catalog("public"), account=lambda name: account(name, "member", credentialType="ApplicationCredential")
+    )
+    lookups = set()
+
+    async def note_lookups():
+        for plural in ("users", "projects", "services", "endpoints", "applicationcredentials"):
+            for child in await kube.items(real_stack.stack, "management", f"{plural}.{KORC_GROUP}", CP.namespace):
+                name = child["metadata"]["name"]
+                if name.startswith(service.name) and re.search(r"(deleted|credential-v1)-search-probe", name):
+                    lookups.add(name)
+        return await service.live()
+
+    await (await service.place()).is_ready()
+    await service.delete()
+    await until(note_lookups, lambda live: live is None, pause=0)
+    assert lookups == set()
+    assert [await read() for read in (service.service_rows, service.user_rows, service.project_rows)] == [[]] * 3
 
 
 @pytest.mark.parametrize("collection", ["users", "projects", "services", "endpoints"])

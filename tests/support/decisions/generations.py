@@ -132,11 +132,6 @@ class Story:
         elif child is None:
             self.live.put(write.body)
             self._pending[write.name] = write.body
-        elif write.operation is WriteOperation.PATCH and "spec" not in write.body:
-            added = write.body["metadata"]["annotations"]
-            assert set(added) == {"c5c3.io/revoking-since"}
-            meta = child.metadata.model_copy(update={"annotations": child.metadata.annotations | added})
-            self.live.children[name] = child.model_copy(update={"metadata": meta})
         elif write.operation is WriteOperation.PATCH:
             assert set(write.body["spec"]) == {"cloudCredentialsRef"}
             self.live.children[name] = child.model_copy(update={"spec": child.spec | write.body["spec"]})
@@ -152,7 +147,6 @@ class Story:
         if self.works(child):
             assert child.status.id != self.delivered, "the delivered credential is deleted while it works"
             probe = self.live.children.get(ObjectKey(KORC_PROJECT, "openstack", f"{write.name}-probe"))
-            assert probe, "a credential is deleted without a probe"
-            assert probe.status.id, "a credential is deleted before Keystone has responded"
+            assert probe, "a credential is deleted without a record"
         meta = child.metadata.model_copy(update={"deletion_timestamp": self.now})
         self.live.children[write.key] = child.model_copy(update={"metadata": meta})

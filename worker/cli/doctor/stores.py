@@ -141,7 +141,7 @@ async def _check_openbao_servers(management: Cluster, planes: list[ControlPlane]
     unusable = []
     for plane in planes:
         try:
-            servers.add((await openbao_address_or_default(management, plane.store_ref, plane.namespace)).server)
+            servers.add((await openbao_address_or_default(management.get, plane.store_ref, plane.namespace)).server)
         except OpenBaoError as error:
             # The error matters only for database credentials, because the worker contacts OpenBao directly only for
             # those.

@@ -133,7 +133,7 @@ async def explain_missing_store(ctx: DatabaseContext) -> AsyncIterator[None]:
     except OpenBaoError as error:
         namespace = ctx.plane.namespace
         default_is_silent = not error.status and ctx.openbao_address == OpenBaoAddress()
-        if default_is_silent and not await openbao_address_in_store(ctx.management, ctx.plane.store_ref, namespace):
+        if default_is_silent and not await openbao_address_in_store(ctx.management.get, ctx.plane.store_ref, namespace):
             advice = "create it"
             if ctx.plane.has_default_store:
                 advice += f" with `c5c3-orders openbao setup-eso-tenant {namespace} --minimal {STORE_OPTIONS}`"

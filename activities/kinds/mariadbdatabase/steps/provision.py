@@ -326,7 +326,7 @@ async def _read_plane_namespace(ctx: DatabaseContext, projection: Projection) ->
         ctx.management.get(SECRET, namespace, CLIENT),
         ctx.read_once(ctx.management, SECRET, namespace, name),
         ctx.read_once(ctx.management, EXTERNAL_SECRET, namespace, name),
-        openbao_address_or_default(ctx.management, ctx.plane.store_ref, namespace),
+        openbao_address_or_default(ctx.management.get, ctx.plane.store_ref, namespace),
         projection.get(database_engine.certificate(namespace), manifests.generator(order)),
     )
     projection.record(SECRET, client_secret)

@@ -5,6 +5,7 @@ import logging
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from enum import Enum
+from functools import partial
 from http import HTTPStatus
 
 from activities.api.kinds import SECRET, VAULT_DYNAMIC_SECRET
@@ -24,7 +25,7 @@ from activities.kinds.mariadbdatabase.steps.context import (
     open_session,
     reissuing_untrusted_certificate,
 )
-from activities.kinds.mariadbdatabase.steps.evidence import own_users, read_server, update_record
+from activities.kinds.mariadbdatabase.steps.evidence import own_users, read_record, read_server, update_record
 
 _log = logging.getLogger(__name__)
 
@@ -65,6 +66,14 @@ async def usable_openbao(ctx: DatabaseContext) -> AsyncIterator[SessionReader]:
         raise OpenBaoUnusable(f"a request to OpenBao failed: {error}") from None
 
 
+async def read_ahead(ctx: DatabaseContext) -> None:
+    """Reads in one round trip what a revocation needs from the management cluster. A later read raises any error."""
+    namespace, name = ctx.inputs.order.plane_namespace, manifests.credentials_name(ctx.inputs.ref)
+    objects = ((SECRET, CLIENT), (SECRET, name), (VAULT_DYNAMIC_SECRET, name))
+    reads = (ctx.read_once(ctx.management, kind, namespace, name) for kind, name in objects)
+    await asyncio.gather(*reads, read_record(ctx), _find_address(ctx), return_exceptions=True)
+
+
 async def require_certificate(ctx: DatabaseContext) -> dict[str, bytes]:
     """Returns the data of the client certificate's Secret. Raises `OpenBaoUnusable`."""
     client = decode_secret_data(await ctx.read_once(ctx.management, SECRET, ctx.inputs.order.plane_namespace, CLIENT))
@@ -81,15 +90,16 @@ async def _find_address(ctx: DatabaseContext) -> OpenBaoAddress | None:
     """
     namespace = ctx.inputs.order.plane_namespace
     store_ref = ctx.inputs.plane.store_ref if ctx.inputs.plane else _DEFAULT_STORE
+    get = partial(ctx.read_once, ctx.management)
     try:
         if ctx.inputs.plane is not None:
             with suppress(UnsupportedProvider):
-                if address := await openbao_address_in_store(ctx.management, store_ref, namespace):
+                if address := await openbao_address_in_store(get, store_ref, namespace):
                     return address
         name = manifests.credentials_name(ctx.inputs.ref)
-        if generator := await ctx.read_once(ctx.management, VAULT_DYNAMIC_SECRET, namespace, name):
+        if generator := await get(VAULT_DYNAMIC_SECRET, namespace, name):
             return OpenBaoAddress.from_provider(VaultProvider.model_validate(generator["spec"]["provider"]))
-        return await openbao_address_or_default(ctx.management, store_ref, namespace)
+        return await openbao_address_or_default(get, store_ref, namespace)
     except UnsupportedProvider:
         return None
     except NotServed:

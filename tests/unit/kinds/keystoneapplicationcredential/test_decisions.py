@@ -208,7 +208,7 @@ def test_retired_credential_keeps_its_secrets_and_its_status_until_it_is_revoked
         return decide_retirement(SERIES, NONE, order_kind.REPORTING, seen(OFFERED, VALUES[0], *children))
 
     assert retire(ONE).fields
-    assert not deleted(retire(ONE))
+    assert deleted(retire(ONE)) == ["credential-v1"]
     assert sorted(deleted(retire())) == ["mint-cloud", "secret-v1"]
 
 
@@ -216,7 +216,8 @@ def test_admin_revokes_if_the_users_password_is_unavailable() -> None:
     assert writes(decide_revocations(CHILDREN, None, NOW, seen(ONE, OFFERED)))[:1] == WITHDRAW
     assert writes(decide_revocations(CHILDREN, LOGIN, NOW, seen(ONE))) == [(WriteOperation.PATCH, "credential-v1")]
     assert writes(decide_revocations(CHILDREN, LOGIN, NOW, seen(ONE, OFFERED))) == [
-        (WriteOperation.APPLY, "credential-v1-probe")
+        (WriteOperation.APPLY, "credential-v1-probe"),
+        (WriteOperation.DELETE, "credential-v1"),
     ]
 
 

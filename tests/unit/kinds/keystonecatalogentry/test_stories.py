@@ -146,7 +146,7 @@ async def test_order_waits_until_a_removed_endpoint_is_gone(story):
     await story.edit(story.one, endpoints=[])
     await story.turns(2)
     reason, message = await reported(story, story.one)
-    assert (reason, "endpoint-public-plain to be deleted" in message) == ("WaitingForCatalog", True)
+    assert (reason, "endpoint-public-plain to be removed" in message) == ("WaitingForCatalog", True)
 
 
 @pytest.mark.row("CE15")

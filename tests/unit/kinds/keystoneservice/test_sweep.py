@@ -44,6 +44,12 @@ def all_children() -> Live:
     return live
 
 
+def without_user(live: Live) -> Live:
+    """A project is deleted only after the order's user."""
+    live.drop(manifests.user_reference(live.reg))
+    return live
+
+
 def removal(live: Live, *, gone: bool = False, since: datetime | None = None) -> RemovalDecision:
     marks = manifests.marks(live.reg.ref, live.reg.uid)
     over = None if gone else plane()
@@ -61,12 +67,14 @@ def swept(live: Live, entry: Catalog | None, user: Account | None) -> RemovalDec
 def test_dependents_are_deleted_first_and_managed_children_before_probes(gone: bool) -> None:
     found = removal(all_children(), gone=gone)
     kinds = [kind for act, kind, _ in does(found) if act is WriteOperation.DELETE]
-    assert list(dict.fromkeys(kinds)) == list(KINDS)
+    assert list(dict.fromkeys(kinds)) == [kind for kind in KINDS if kind != "Project"]
     assert kinds == sorted(kinds, key=KINDS.index)
-    names = [name for _, _, name in does(found)]
+    later = [name for _, kind, name in does(removal(without_user(all_children()), gone=gone)) if kind == "Project"]
+    names = [name for _, _, name in does(found)] + later
     for what in ("service", "project", "user"):
         assert names.index(f"{P}{what}") < names.index(f"{P}{what}-probe")
-    assert len(names) == len(all_children().children) == len(found.remaining)
+    assert len(names) == len(all_children().children)
+    assert any(f"{P}project to be deleted" in left and "must be deleted first" in left for left in found.remaining)
     assert found.linger
     if gone:  # K-ORC has no credentials any more; External Secrets may have its store
         without = all_children()
@@ -89,7 +97,7 @@ def test_cleanup_deletes_only_undeclared_children_that_have_our_labels_and_name_
 def test_removing_catalog_or_account_deletes_all_its_children_and_keeps_those_of_the_other() -> None:
     live = all_children()
     assert {kind for _, kind, _ in does(swept(live, None, USER))} == {"Endpoint", "Service", "Region"}
-    account = does(swept(live, ENTRY, None))
+    account = does(swept(live, ENTRY, None)) + does(swept(without_user(live), ENTRY, None))
     assert {kind for _, kind, _ in account} == set(KINDS) - {"Endpoint", "Service", "Region"}
     assert (WriteOperation.DELETE, "Secret", delivery.password_name(live.reg.ref, 1)) in account
 
@@ -184,7 +192,7 @@ def set_by(live: Live, kind: str, name: str, manager: str) -> None:
 
 def test_finalizers_set_by_a_restore_are_removed_before_the_deletion() -> None:
     """K-ORC takes off its own by a server-side apply, which leaves what another field manager has set."""
-    live, name = all_children(), f"{P}project"
+    live, name = without_user(all_children()), f"{P}project"
     guards = ("openstack.k-orc.cloud/project", "openstack.k-orc.cloud/user", "example.org/theirs")
 
     def first(**more: Any) -> list[tuple[WriteOperation, dict[str, object]]]:
